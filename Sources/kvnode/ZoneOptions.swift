@@ -101,7 +101,7 @@ struct ZoneOptions: ParsableArguments {
         var request = HTTPClientRequest(url: url)
         request.headers.add(name: "Authorization", value: "Bearer " + (try firstLine(of: account + "/token")))
         var tls = TLSConfiguration.outgoing
-        tls.trustRoots = .file(account + "/ca.crt")
+        tls.trust(try NIOSSLCertificate.fromPEMFile(account + "/ca.crt"))
         var options = HTTPClient.Configuration()
         options.tlsConfiguration = tls
         options.redirectConfiguration = .disallow

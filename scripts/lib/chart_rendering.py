@@ -24,7 +24,7 @@ VALUES: dict[str, Object] = {
         "redisCluster": {"enabled": True},
         "settings": {"limits": {"script_steps": 200000000}, "resp": {"idle_timeout": "5m"}},
         "storage": {"size": "1Ti", "className": "fast"},
-        "tls": {"extraHosts": ["KV.example.net.", "192.0.2.7", "2001:db8::7"], "requireForwardSecrecy": True},
+        "tls": {"extraHosts": ["KV.example.net.", "192.0.2.7", "2001:db8::7"], "requireForwardSecrecy": False},
         "backups": {
             "destination": "s3://bucket/kv", "every": "6h", "keep": "30d", "keySecret": "key",
             "s3": {"endpoint": "https://s3.example.net", "region": "r", "credentialsSecret": "s3", "caSecret": "ca"},

@@ -69,7 +69,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         /// The value of `tls.ca`.
         package var authority: String?
         package var reloadInterval = Duration.zero
-        package var requiresForwardSecrecy = false
+        package var requiresForwardSecrecy = true
         /// The value of `resp.tls`.
         package var isOnRESP = false
         /// The value of `http.tls`.

@@ -149,9 +149,9 @@ enum Schema {
         .flag(
             "tls.require_forward_secrecy",
             \.tls.requiresForwardSecrecy,
-            "false",
+            "true",
             "Refuses the ciphers of TLS 1.2 that lack forward secrecy. If this is off, the node warns when a client uses "
-                + "one. 'kvctl init' turns it on."
+                + "one."
         ),
         .flag(
             "auth.required",

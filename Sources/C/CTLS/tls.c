@@ -78,9 +78,42 @@ kv_tls_context *kv_tls_context_new(const char *ciphers, const uint8_t *chain, si
     return NULL;
 }
 
+// Puts a certificate that is valid now before all others, and any other certificate after them.
+static bool add_candidate(STACK_OF(X509) *candidates, X509 *certificate) {
+    bool is_valid = X509_cmp_current_time(X509_get0_notBefore(certificate)) < 0 &&
+                    X509_cmp_current_time(X509_get0_notAfter(certificate)) > 0;
+    return sk_X509_insert(candidates, certificate, is_valid ? 0 : sk_X509_num(candidates)) != 0;
+}
+
+// BoringSSL takes the first issuer that matches, even if it has expired and its renewed copy follows. The order is
+// chosen for each handshake, because a certificate can expire while the node runs.
+static int verify_chain(X509_STORE_CTX *check, void *unused) {
+    STACK_OF(X509_OBJECT) *authorities = X509_STORE_get1_objects(X509_STORE_CTX_get0_store(check));
+    STACK_OF(X509) *sent = X509_STORE_CTX_get0_untrusted(check);
+    STACK_OF(X509) *trusted = sk_X509_new_null(), *untrusted = sk_X509_new_null();
+    bool is_ordered = authorities && trusted && untrusted;
+    for (size_t left = sk_X509_OBJECT_num(authorities); is_ordered && left > 0; left--) {
+        is_ordered = add_candidate(trusted, X509_OBJECT_get0_X509(sk_X509_OBJECT_value(authorities, left - 1)));
+    }
+    for (size_t left = sk_X509_num(sent); is_ordered && left > 0; left--) {
+        is_ordered = add_candidate(untrusted, sk_X509_value(sent, left - 1));
+    }
+    X509_STORE_CTX_set0_trusted_stack(check, trusted);
+    X509_STORE_CTX_set_chain(check, untrusted);
+    if (!is_ordered) X509_STORE_CTX_set_error(check, X509_V_ERR_OUT_OF_MEM);
+    int outcome = is_ordered ? X509_verify_cert(check) : 0;
+    X509_STORE_CTX_set0_trusted_stack(check, NULL);
+    X509_STORE_CTX_set_chain(check, sent);
+    sk_X509_free(trusted);
+    sk_X509_free(untrusted);
+    sk_X509_OBJECT_pop_free(authorities, X509_OBJECT_free);
+    return outcome;
+}
+
 bool kv_tls_context_require(kv_tls_context *opaque, const uint8_t *authorities, size_t count) {
     SSL_CTX *context = (SSL_CTX *)opaque;
     SSL_CTX_set_verify(context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, NULL);
+    SSL_CTX_set_cert_verify_callback(context, verify_chain, NULL);
     // A resumed session skips the check of the certificate, which may have expired since.
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET);
     SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
@@ -323,4 +356,13 @@ bool kv_tls_certificate_belongs(const uint8_t *certificate, size_t count, const 
     release(own);
     release(other);
     return belongs;
+}
+
+bool kv_tls_certificate_has_same_owner(const uint8_t *one, size_t one_count, const uint8_t *other, size_t other_count) {
+    X509 *first = parse(one, one_count), *second = parse(other, other_count);
+    bool is_same = first && second && X509_subject_name_cmp(first, second) == 0 &&
+                   ASN1_STRING_cmp(X509_get0_pubkey_bitstr(first), X509_get0_pubkey_bitstr(second)) == 0;
+    release(first);
+    release(second);
+    return is_same;
 }

@@ -1,4 +1,5 @@
 import CTLS
+import Glibc
 import NIOSSL
 
 /// The fields of a certificate (RFC 5280, 4.1) that NIOSSL does not expose.
@@ -26,6 +27,20 @@ extension NIOSSLCertificate {
         return authorities.map(\.derBytes).contains { kv_tls_certificate_belongs(bytes, bytes.count, $0, $0.count) }
     }
 
+    /// Whether this certificate has the name and the key of `old`, and continues its validity without a gap.
+    fileprivate func renews(_ old: NIOSSLCertificate) -> Bool {
+        guard notValidBefore <= max(old.notValidAfter, time(nil)), notValidAfter > old.notValidAfter else {
+            return false
+        }
+        let (bytes, oldBytes) = (derBytes, old.derBytes)
+        return kv_tls_certificate_has_same_owner(bytes, bytes.count, oldBytes, oldBytes.count)
+    }
+
     /// A certificate that was parsed can always be serialized.
     private var derBytes: [UInt8] { (try? toDERBytes()) ?? [] }
+}
+
+extension Collection<NIOSSLCertificate> {
+    /// The CA certificates whose expiry matters, because no other one takes their place.
+    var withoutRenewed: [NIOSSLCertificate] { filter { old in !contains { $0.renews(old) } } }
 }

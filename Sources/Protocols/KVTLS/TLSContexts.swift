@@ -55,7 +55,7 @@ package final class TLSContexts: Sendable {
         _ files: TLSFiles,
         node: UInt64? = nil,
         use: CertificateUse = CertificateUse(),
-        requiresForwardSecrecy: Bool = false,
+        requiresForwardSecrecy: Bool = true,
         handshakeTimeout: TimeAmount = .seconds(10),
         logger: Logger
     ) throws(TLSError) {
@@ -276,7 +276,7 @@ package final class TLSContexts: Sendable {
         requiresForwardSecrecy: Bool
     ) throws(TLSError) -> Contexts {
         let chain = try certificates(read[0], files.certificate)
-        guard let own = expiry(of: chain, files.certificate) else {
+        guard let own = expiry(of: chain.prefix(1) + chain.dropFirst().withoutRenewed, files.certificate) else {
             throw TLSError("\(files.certificate) holds no certificate")
         }
         do {
@@ -285,7 +285,7 @@ package final class TLSContexts: Sendable {
             throw TLSError("\(files.key) holds no private key: \(error)")
         }
         let roots = try files.authority.map { path throws(TLSError) in try certificates(read[2], path) } ?? []
-        var expiries = [own, files.authority.flatMap { expiry(of: roots, $0) }]
+        var expiries = [own, files.authority.flatMap { expiry(of: roots.withoutRenewed, $0) }]
         if let path = files.clientAuthority, let text = read.last {
             let clientRoots = try certificates(text, path)
             if clientRoots.contains(where: { $0.belongs(toAnyOf: roots) }) {
@@ -294,7 +294,7 @@ package final class TLSContexts: Sendable {
                         + "create a separate CA for clients"
                 )
             }
-            expiries.append(expiry(of: clientRoots, path))
+            expiries.append(expiry(of: clientRoots.withoutRenewed, path))
         }
         func context(_ offer: ContextHandle.Offer, trusting authorities: [UInt8]?) throws(TLSError) -> ContextHandle {
             let made = ContextHandle(

@@ -51,8 +51,7 @@ package struct ClusterPlan: Codable, Equatable, Sendable {
     ) throws(SetupError) {
         self.name = name
         self.runsInPlace = runsInPlace ?? hosts.allSatisfy(\.isLoopback)
-        // The plan stores this like any other setting, so that the clusters of older plans keep accepting old clients.
-        for setting in ["tls.require_forward_secrecy=true"] + settings {
+        for setting in settings {
             guard let equals = setting.firstIndex(of: "=") else {
                 throw SetupError("--set \(setting) has no value; expected path=value, such as cluster.shards=64")
             }

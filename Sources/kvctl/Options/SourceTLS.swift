@@ -10,7 +10,7 @@ struct SourceTLS {
     /// Loads the PEM files; without `authorityFile`, the system's authorities are trusted.
     init(authorityFile: String?, certificateFile: String?, keyFile: String?) throws {
         var configuration = TLSConfiguration.outgoing
-        if let authorityFile { configuration.trustRoots = .certificates(try Self.certificates(in: authorityFile)) }
+        if let authorityFile { configuration.trust(try Self.certificates(in: authorityFile)) }
         if let certificateFile {
             configuration.certificateChain = try Self.certificates(in: certificateFile).map { .certificate($0) }
             let file = keyFile ?? certificateFile

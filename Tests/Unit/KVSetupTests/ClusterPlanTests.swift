@@ -131,9 +131,7 @@ struct ClusterPlanTests {
             "isFounder":true,"isInstance":false,"isRemoved":false}]}
             """
         let expected = try plan("kv1,zone=a,http=443")
-        let withDefaults = text.replacing("{}", with: #"{"tls.require_forward_secrecy":"true"}"#)
-        #expect(try ClusterPlan(decoding: Array(withDefaults.utf8)) == expected)
-        #expect(try !loaded(ClusterPlan(decoding: Array(text.utf8)), 1).tls.requiresForwardSecrecy)
+        #expect(try ClusterPlan(decoding: Array(text.utf8)) == expected)
         #expect(try ClusterPlan(decoding: expected.encoded()) == expected)
         for (old, new, cause) in [
             (#""format":1"#, #""format":2"#, "format 2"), (#""folder":"kv1""#, #""folder":"../x""#, "cannot name"),

@@ -19,7 +19,7 @@ enum Door: CaseIterable {
 }
 
 /// An accepted connection in memory; use it without suspending.
-private final class Accepted {
+final class Accepted {
     private let channel = EmbeddedChannel()
     private var end: End?
 

@@ -19,7 +19,7 @@ zones: []
 replace: []
 
 etcd:
-  # Serves etcd's API on port 2379, with TLS.
+  # Serves etcd's API on port 2379, with TLS. Each user needs a grant that names the keyspace, such as rw:etcd:0:.
   enabled: false
   # A Secret whose key `ca.crt` verifies clients. Every client then needs a certificate. Do not use the nodes' CA.
   clientCASecret: ""
@@ -51,8 +51,8 @@ tls:
   days: 365
   # More names and addresses that clients use, such as those of a load balancer.
   extraHosts: []
-  # Refuses the old ciphers that lack forward secrecy. Until you turn this on, nodes warn when a client uses one.
-  requireForwardSecrecy: false
+  # Refuses the old ciphers that lack forward secrecy. If this is off, nodes warn when a client uses one.
+  requireForwardSecrecy: true
   # A Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
   # An issuer of cert-manager that supplies ca.crt, such as {name: kv-ca, kind: Issuer}.

@@ -98,3 +98,6 @@ size_t kv_tls_certificate_only_name(const uint8_t *certificate, size_t count, ui
 /// Whether the certificate has the authority's key, or names the authority as its issuer and is not self-issued.
 bool kv_tls_certificate_belongs(const uint8_t *certificate, size_t count, const uint8_t *authority,
                                 size_t authority_count);
+
+/// Whether two certificates have the same subject and the same key.
+bool kv_tls_certificate_has_same_owner(const uint8_t *one, size_t one_count, const uint8_t *other, size_t other_count);

@@ -46,7 +46,7 @@ public struct ClientTLS: Sendable {
                 let bytes = Array(try Data(contentsOf: URL(fileURLWithPath: authorityFile)))
                 // Some editors add a byte-order mark, which NIOSSL cannot parse.
                 let text = InputEncoding.text(bytes).map { Array($0.utf8) } ?? bytes
-                configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMBytes(text))
+                configuration.trust(try NIOSSLCertificate.fromPEMBytes(text))
             }
             context = try NIOSSLContext(configuration: configuration)
         } catch {

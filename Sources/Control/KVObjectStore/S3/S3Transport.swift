@@ -31,7 +31,7 @@ final class S3Transport: Sendable {
             guard !text.isEmpty, let roots = try? NIOSSLCertificate.fromPEMBytes(text), !roots.isEmpty else {
                 throw ObjectStoreError(.invalid, "\(caFile) holds no certificate; give the storage's CA in PEM format")
             }
-            tls.trustRoots = .certificates(roots)
+            tls.trust(roots)
         }
         options.tlsConfiguration = tls
         self.limits = limits

@@ -15,7 +15,7 @@ grpc: {listen: "0.0.0.0:9080", tls: true}
 peer: {listen: "0.0.0.0:7400", tls: true}
 # A separate listener, so that the NetworkPolicy can admit probes and Prometheus without admitting clients.
 metrics: {listen: "0.0.0.0:9100"}
-tls: {certificate: /run/kv/tls/tls.crt, key: /run/kv/tls/tls.key, ca: /run/kv/tls/ca.crt{{ if .Values.tls.requireForwardSecrecy }}, require_forward_secrecy: true{{ end }}}
+tls: {certificate: /run/kv/tls/tls.crt, key: /run/kv/tls/tls.key, ca: /run/kv/tls/ca.crt{{ if eq (toString .Values.tls.requireForwardSecrecy) "false" }}, require_forward_secrecy: false{{ end }}}
 auth: {required: true, bootstrap_file: /run/kv/auth/administrator}
 {{- if (.Values.redisCluster).enabled }}
 resp_cluster: {listen: "0.0.0.0:6410"}
