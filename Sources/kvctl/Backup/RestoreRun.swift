@@ -35,8 +35,10 @@ struct RestoreRun {
     let plan: RestorePlan
     let members: [NodeID]
     let end: WALReplay.ReplayEnd?
+    /// Further records for the new cluster's group 0.
+    var records: [String: [UInt8]] = [:]
 
-    private var restore: BackupRestore { BackupRestore(.system, from: backup) }
+    private var restore: BackupRestore { BackupRestore(.system, from: backup, records: records) }
 
     /// Parses the value of `--until`.
     static func end(parsing text: String) throws -> WALReplay.ReplayEnd {

@@ -10,7 +10,8 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
             The nodes write incremental backups, ship the log every few seconds, and delete what has expired. They \
             write to the destination themselves, so all of them must share a folder. They also read the files that \
             the options name, and the AWS_* variables, on their own hosts. Each call replaces the whole schedule: an \
-            option that you leave out returns to its default. Only --keep shortens the retention.
+            option that you leave out returns to its default. Only --keep shortens the retention, and only \
+            --unencrypted ends the encryption.
             """
     )
 
@@ -26,6 +27,7 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         help: ArgumentHelp("Raise an alarm if the backups fall this far behind. Default: 2m.", valueName: "duration")
     )
     var alarmAfter: TimeSpan?
+    @Flag(help: "Store readable backups, even if the last ones were encrypted.") var unencrypted = false
     @Flag(help: "Stop the scheduled backups, and leave everything at the destination.") var off = false
     @Flag(help: "Make a backup now, ahead of the schedule.") var now = false
     @Flag(help: "Upload every table again; needs --now.") var full = false
@@ -37,8 +39,13 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
         guard [destination != nil, off, now].count(where: \.self) == 1 else {
             throw ValidationError("give a destination, --now or --off; 'kvctl snapshot status' shows the schedule")
         }
-        guard destination != nil || (place.isEmpty && (every ?? keep ?? alarmAfter) == nil && rate == nil) else {
+        guard
+            destination != nil || (place.isEmpty && (every ?? keep ?? alarmAfter) == nil && rate == nil && !unencrypted)
+        else {
             throw ValidationError("the options of a schedule need its destination")
+        }
+        guard !unencrypted || place.keyFile == nil else {
+            throw ValidationError("--unencrypted contradicts --key-file; leave one of them out")
         }
         guard now || !full else { throw ValidationError("--full needs --now") }
         guard !(off && wait) else { throw ValidationError("--off has nothing to wait for; leave out --wait") }
@@ -54,17 +61,10 @@ struct SnapshotScheduleCommand: AsyncParsableCommand {
             if let wanted, let present = try await session.client.backupStatus().schedule {
                 // Without --keep, never shorten the retention, so that a forgotten option deletes no backups.
                 if keep == nil { schedule?.retentionSeconds = max(wanted.retentionSeconds, present.retentionSeconds) }
-                if wanted.keyFile == nil, let key = present.keyFile {
-                    let text = "the new backups are NOT ENCRYPTED, unlike the old ones; to encrypt them, schedule"
-                    write(
-                        "kvctl: warning: \(text) an empty destination with --key-file \(shellWord(key))\n",
-                        to: .standardError
-                    )
-                }
             }
             var status =
                 if let schedule {
-                    try await session.client.scheduleBackups(schedule)
+                    try await session.client.scheduleBackups(schedule, mayDropEncryption: unencrypted)
                 } else if off {
                     try await session.client.unscheduleBackups()
                 } else {

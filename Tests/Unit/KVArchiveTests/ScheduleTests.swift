@@ -142,4 +142,28 @@ struct ScheduleTests {
         #expect(shipment == nil && real.store.calls.count == callCount)
         #expect(try copy.status(steps).alarm?.contains("belongs to cluster \(real.model.id)") == true)
     }
+
+    enum Past: CaseIterable { case scheduled, turnedOff, turnedOffAfterUpgrade, takenOver, restored }
+
+    @Test(arguments: Past.allCases) func `a schedule drops the encryption only on request`(_ past: Past) async throws {
+        var (rig, encrypted) = (Rig(), BackupSchedule(destination: "/old"))
+        encrypted.keyFile = "/key"
+        _ = try await rig.services[0].setSchedule(encrypted)
+        switch past {
+        case .scheduled: break
+        case .takenOver: rig = rig.copy(cluster: 8)
+        case .turnedOff, .turnedOffAfterUpgrade:
+            if past == .turnedOffAfterUpgrade { rig.model.state.withLock { $0.records["backup-destinations"] = nil } }
+            for _ in 0..<2 { _ = try await rig.services[0].setSchedule(nil) }
+        case .restored:
+            let records = try encrypted.checked().destination.inheritedRecords()
+            rig = Rig(cluster: 8)
+            rig.model.state.withLock { $0.records = records }
+        }
+        rig.store.objects = [:]
+        #expect(await refusal(rig).contains("--unencrypted") && rig.store.objects.isEmpty)
+        _ = try await rig.services[2].setSchedule(BackupSchedule(destination: "/backups"), mayDropEncryption: true)
+        _ = try await rig.services[0].setSchedule(nil)
+        try await rig.schedule()
+    }
 }

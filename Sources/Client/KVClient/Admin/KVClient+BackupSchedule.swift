@@ -11,9 +11,20 @@ extension KVClient {
     }
 
     /// Sets the schedule on which the cluster backs itself up, replacing any earlier schedule.
-    /// - Throws: `ClientError`; `.httpStatus(409, …)` if a node cannot use the destination.
+    /// - Throws: `ClientError`; `.httpStatus(409, …)` if a node cannot use the destination, or if the schedule lacks a
+    ///   key although the last one had one.
     public func scheduleBackups(_ schedule: BackupSchedule) async throws(ClientError) -> BackupScheduleStatus {
-        let request = AdminRequest(\.backups.schedule, body: schedule)
+        try await scheduleBackups(schedule, mayDropEncryption: false)
+    }
+
+    /// Sets the schedule; with `mayDropEncryption`, a schedule without a key may follow an encrypted one.
+    /// - Throws: `ClientError`.
+    public func scheduleBackups(
+        _ schedule: BackupSchedule,
+        mayDropEncryption: Bool
+    ) async throws(ClientError) -> BackupScheduleStatus {
+        let query: KeyValuePairs<String, Any?> = mayDropEncryption ? ["unencrypted": true] : [:]
+        let request = AdminRequest(\.backups.schedule, query: query, body: schedule)
         return try await order(request, waiting: Self.probeLimit, or: Self.malformedStatus)
     }
 

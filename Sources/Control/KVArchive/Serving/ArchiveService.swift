@@ -110,10 +110,17 @@ package final class ArchiveService: BackupScheduling {
         return health.status
     }
 
-    package func setSchedule(_ schedule: BackupSchedule?) async throws(ServiceError) -> BackupScheduleStatus {
+    package func setSchedule(
+        _ schedule: BackupSchedule?,
+        mayDropEncryption: Bool = false
+    ) async throws(ServiceError) -> BackupScheduleStatus {
         let editor = ScheduleEditor(host: host)
         do {
-            if let schedule { try await editor.set(schedule) } else { try await editor.turnOff() }
+            if let schedule {
+                try await editor.set(schedule, mayDropEncryption: mayDropEncryption)
+            } else {
+                try await editor.turnOff()
+            }
         } catch { throw error as? ServiceError ?? ServiceError(.conflict, error.text) }
         return await status()
     }

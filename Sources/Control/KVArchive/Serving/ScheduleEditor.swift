@@ -11,11 +11,22 @@ struct ScheduleEditor {
 
     let host: ArchiveHost
 
-    func set(_ wanted: BackupSchedule) async throws {
+    func set(_ wanted: BackupSchedule, mayDropEncryption: Bool) async throws {
         let (schedule, destination) = try wanted.checked()
         let status = await host.status()
         let candidate = Owner(cluster: status.cluster, token: host.newToken())
         let owned = try await OwnedDestinations.read(from: host.cluster)
+        let checkEncryption: @Sendable (ScheduleRecord?) throws -> Void = { last in
+            let wasEncrypted = last.map { $0.schedule.keyFile != nil } ?? owned.wasEncrypted ?? false
+            guard wasEncrypted, schedule.keyFile == nil, !mayDropEncryption else { return }
+            throw ServiceError(
+                .conflict,
+                "the last backups were encrypted, and this schedule has no key: pass --key-file"
+                    + " \(last?.schedule.keyFile ?? "FILE"), or --unencrypted (unencrypted=true) to store readable backups"
+            )
+        }
+        // Check before the claim too, because an unencrypted owner object would spoil the destination for a key.
+        try checkEncryption(await current())
         let (store, claim): (any ObjectStore, Claim)
         do {
             let opened = try await host.open(destination)
@@ -28,16 +39,22 @@ struct ScheduleEditor {
             if claim.owner == candidate { try? await store.delete([ArchiveFormat.ownerName]) }
             throw error
         }
-        try await OwnedDestinations.add(claim.owner, in: host.cluster)
+        try await OwnedDestinations.add(claim, in: host.cluster)
         let nowMs = host.clock.wallMilliseconds
         try await change { old in
+            try checkEncryption(old)
             var record = ScheduleRecord(schedule: schedule, claim: claim, sinceMs: nowMs)
             if let old, old.claim.owner == claim.owner { (record.sinceMs, record.request) = (old.sinceMs, old.request) }
             return record
         }
     }
 
-    func turnOff() async throws { try await host.cluster.change(record: ArchiveFormat.recordName) { _ in [] } }
+    func turnOff() async throws {
+        // An earlier release may have stored the schedule. A schedule that cannot be decoded can still be turned off.
+        let bytes = try await host.cluster.read(record: ArchiveFormat.recordName)
+        if let last = try? Self.decode(bytes) { try await OwnedDestinations.add(last.claim, in: host.cluster) }
+        try await host.cluster.change(record: ArchiveFormat.recordName) { _ in [] }
+    }
 
     func requestBackup(isFull: Bool) async throws {
         let request = BackupRequest(token: host.newToken(), isFull: isFull)
@@ -66,9 +83,15 @@ struct ScheduleEditor {
     }
 
     private func change(_ edit: @escaping @Sendable (ScheduleRecord?) throws -> ScheduleRecord) async throws {
-        try await host.cluster.change(record: ArchiveFormat.recordName) { bytes in
-            try edit(bytes.isEmpty ? nil : ScheduleRecord(decoding: bytes, "the schedule")).encoded()
-        }
+        try await host.cluster.change(record: ArchiveFormat.recordName) { try edit(Self.decode($0)).encoded() }
+    }
+
+    private func current() async throws -> ScheduleRecord? {
+        try Self.decode(await host.cluster.read(record: ArchiveFormat.recordName))
+    }
+
+    private static func decode(_ bytes: [UInt8]) throws -> ScheduleRecord? {
+        try bytes.isEmpty ? nil : ScheduleRecord(decoding: bytes, "the schedule")
     }
 
     /// A node that is down is skipped, because each job checks the destination again.

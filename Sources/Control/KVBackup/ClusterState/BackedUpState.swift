@@ -97,20 +97,22 @@ package struct BackedUpState: Sendable, Equatable {
 
     /// The rows of a restored group 0 by name; empty if the nodes can found the cluster from nothing.
     ///
-    /// If `founded` is nil, the nodes initialize the cluster as usual, and keep these rows.
+    /// If `founded` is nil, the nodes initialize the cluster as usual, and keep these rows. The cluster starts with
+    /// `records` too.
     package static func rows(
         _ state: BackedUpState?,
         founded: ControllerState?,
+        records: [String: [UInt8]] = [:],
         versionsFrom: UInt64
     ) -> [(name: String, bytes: [UInt8])] {
         let saved = state?.saved ?? SavedClusterState()
-        guard founded != nil || saved != SavedClusterState() else { return [] }
+        guard founded != nil || saved != SavedClusterState() || !records.isEmpty else { return [] }
         var controller = founded ?? ControllerState()
         controller.restore(
             eviction: saved.eviction,
             generation: versionsFrom / 1_000,
-            records: [StoredSettings.recordName: saved.settings],
-            level: UInt32(saved.featureLevel)
+            records: records.merging([StoredSettings.recordName: saved.settings]) { $1 },
+            level: UInt32(max(saved.featureLevel, records.isEmpty ? 0 : FeatureLevel.operations))
         )
         let users = saved.access == AccessState() ? [] : [(name: AccessFormat.rowName, bytes: saved.access.encoded)]
         return controller.rows.map { (name: $0.row.rawValue, bytes: $0.bytes) } + users

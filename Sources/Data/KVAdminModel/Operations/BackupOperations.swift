@@ -48,9 +48,11 @@ package struct BackupOperations: Sendable {
         right: .backup,
         status: 202
     ) { _ in "asked for a backup" }
-    package let schedule = AdminOperation<BackupSchedule, BackupScheduleStatus>(.put, "backups/schedule") { _ in
-        "set the backup schedule"
-    }
+    package let schedule = AdminOperation<BackupSchedule, BackupScheduleStatus>(
+        .put,
+        "backups/schedule",
+        query: ["unencrypted"]
+    ) { _ in "set the backup schedule" }
     package let unschedule = AdminOperation<Void, BackupScheduleStatus>(.delete, "backups/schedule") { _ in
         "turned scheduled backups off"
     }

@@ -11,13 +11,13 @@ extension BackupScheduling {
             // An error in the body is reported before an unknown parameter.
             AdminHandler(\.backups.schedule, checksQuery: true) { call in
                 let schedule = try BackupSchedule(body: await call.readOptionalBytes())
-                try call.query.check([])
-                let status = try await setSchedule(schedule)
+                try call.query.check(["unencrypted"])
+                let status = try await setSchedule(schedule, mayDropEncryption: call.query.flag("unencrypted"))
                 // The request's own text is not logged, because a mistyped destination may contain a password.
                 call.note(subject: status.schedule?.destination ?? "")
                 return status
             },
-            AdminHandler(\.backups.unschedule) { _ in try await setSchedule(nil) },
+            AdminHandler(\.backups.unschedule) { _ in try await setSchedule(nil, mayDropEncryption: false) },
         ]
     }
 }

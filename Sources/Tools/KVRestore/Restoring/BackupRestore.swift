@@ -88,10 +88,18 @@ package struct BackupRestore {
 
     private let environment: ToolEnvironment
     private let backup: BackupFolder
+    private let records: [String: [UInt8]]
     private let bugs: PlantedBugs
     private var fileSystem: any FileSystem { environment.fileSystem }
 
-    package init(_ environment: ToolEnvironment, from path: String, bugs: PlantedBugs = []) {
+    /// The new cluster's group 0 gets `records`, which must be the same on every host.
+    package init(
+        _ environment: ToolEnvironment,
+        from path: String,
+        records: [String: [UInt8]] = [:],
+        bugs: PlantedBugs = []
+    ) {
+        self.records = records
         self.bugs = bugs
         self.environment = environment
         backup = BackupFolder(environment.fileSystem, path)
@@ -250,7 +258,7 @@ package struct BackupRestore {
             owners: job.point.routes.map(job.owner(of:)),
             cuts: job.shards.ranges.cuts
         )
-        let rows = BackedUpState.rows(job.state, founded: founded, versionsFrom: plan.versionsFrom)
+        let rows = BackedUpState.rows(job.state, founded: founded, records: records, versionsFrom: plan.versionsFrom)
         guard !rows.isEmpty else {
             return try writeGroup(.controller, [name], TruncationPoint(index: 0, term: 0), layout, directory)
         }

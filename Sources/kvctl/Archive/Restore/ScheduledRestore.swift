@@ -60,7 +60,8 @@ struct ScheduledRestore {
             }
             return shards
         }
-        let restore = RestoreRun(backup: folder.download, plan: plan, members: members, end: .time(fetched.untilMs))
+        var restore = RestoreRun(backup: folder.download, plan: plan, members: members, end: .time(fetched.untilMs))
+        restore.records = try source.destination.inheritedRecords()
         let restored = try restore.run()
         if printsTable {
             write(

@@ -37,4 +37,23 @@ extension EndToEnd.`backups of a cluster` {
             #expect(try cluster.kvctl("snapshot", "schedule", destination).errors.contains("belongs to cluster"))
         }
     }
+
+    @Test func `a cluster from encrypted backups stores readable ones only on request`() throws {
+        let folder = try TemporaryFolder()
+        defer { folder.remove() }
+        let (old, new, key) = (folder.file("old").path, folder.file("new").path, folder.file("key"))
+        try Data((0..<32).map { _ in String(format: "%02x", UInt8.random(in: 0...255)) }.joined().utf8).write(to: key)
+        try TestCluster.run { cluster in
+            try succeed(cluster.kvctl("snapshot", "schedule", old, "--key-file", key.path, "--wait"))
+            #expect(try cluster.kvctl("snapshot", "schedule", new).errors.contains("pass --key-file \(key.path)"))
+            let status = try JSONSerialization.jsonObject(
+                with: Data(try succeed(cluster.kvctl("snapshot", "status", "-o", "json")).output)
+            )
+            let until = ((status as? [String: Any])?["data"] as? [String: Any])?["restorableUntil"] as? String
+            try restore(old, into: cluster, folder, until, flags: ["--key-file", key.path])
+            try cluster.script("start")
+            #expect(try cluster.kvctl("snapshot", "schedule", new).errors.contains("--unencrypted"))
+            try succeed(cluster.kvctl("snapshot", "schedule", new, "--unencrypted"))
+        }
+    }
 }

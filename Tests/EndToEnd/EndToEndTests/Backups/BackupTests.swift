@@ -138,14 +138,15 @@ extension EndToEnd {
             _ backup: String,
             into cluster: TestCluster,
             _ folder: TemporaryFolder,
-            _ until: String?
+            _ until: String?,
+            flags: [String] = []
         ) throws {
             cluster.killAll()
             let members = cluster.nodes.map { "\($0.id)=127.0.0.1:\($0.peer)=\($0.data)" }
             for node in cluster.nodes { try FileManager.default.removeItem(atPath: node.data) }
             let plan = folder.file("plan-\(UUID().uuidString).yaml")
             try Data(try succeed(Command.run(Programs.kvctl, ["snapshot", "plan"] + members)).output).write(to: plan)
-            let point = until.map { ["--until", $0] } ?? []
+            let point = (until.map { ["--until", $0] } ?? []) + flags
             try succeed(Command.run(Programs.kvctl, ["snapshot", "restore", backup, "--plan", plan.path] + point))
         }
 
