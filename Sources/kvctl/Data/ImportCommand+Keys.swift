@@ -40,7 +40,8 @@ struct KeyImportSummary: Encodable {
 extension ImportCommand {
     var hasOptionsForRecords: Bool {
         let texts = [separator, keyColumn, valueColumn, comment, acknowledged, progressFile]
-        return format != nil || encoding != nil || texts.contains { $0 != nil } || header || noTitle || decodeBase64
+        return format != nil || encoding != nil || texts.contains { $0 != nil } || header || noTitle
+            || decodeBase64 != nil
     }
 
     func patientConfiguration(_ session: Session) -> KVClient.Configuration {

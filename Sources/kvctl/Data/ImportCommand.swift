@@ -58,7 +58,11 @@ struct ImportCommand: AsyncParsableCommand {
     var header = false
     @Flag(help: "Import the first row as a record even if it looks like a title.") var noTitle = false
     @Option(help: "Skip lines that start with this character.") var comment: String?
-    @Flag(help: "Decode columns that start with 'base64:', as written by a TSV export.") var decodeBase64 = false
+    @Flag(
+        inversion: .prefixedNo,
+        help: "Decode columns that start with 'base64:', as written by a TSV export, or store them as text."
+    )
+    var decodeBase64: Bool?
     @Option(help: "Limit the number of records that are waiting for an acknowledgement.") var inFlight = 1024
     @Option(
         help: ArgumentHelp(
@@ -128,11 +132,12 @@ struct ImportCommand: AsyncParsableCommand {
             valueColumn: valueColumn.map { Column($0) },
             hasHeader: header,
             comment: comment?.utf8.first,
-            decodesBase64: decodeBase64
+            decodesBase64: decodeBase64 == true
         )
         specification.separator = separatorByte
         specification.encoding = encoding
         specification.refusesTitle = !noTitle
+        specification.refusesBase64 = decodeBase64 == nil
         return specification
     }
 
@@ -163,6 +168,7 @@ struct ImportCommand: AsyncParsableCommand {
             options.acknowledgedFile = acknowledged
             options.unacknowledgedFile = (isStandardInput ? "import" : file) + ".unacknowledged"
             options.progressFile = progressFile
+            options.diversion = LibraryCopy.diversion(to: session.client)
             let line = Mutex(ProgressLine(unit: "records", total: source.size))
             let importer = Importer(endpoints: session.endpoints, source: source, options: options) { progress in
                 line.withLock {

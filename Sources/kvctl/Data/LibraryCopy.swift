@@ -1,5 +1,6 @@
 import KVBase
 import KVClient
+import KVRedisFormat
 
 /// Copies function libraries into the cluster; each replaces a library of the same name.
 actor LibraryCopy {
@@ -12,6 +13,22 @@ actor LibraryCopy {
     private var reported: Sources = [:]
 
     init(to client: KVClient) { self.client = client }
+
+    /// Loads an export's libraries one by one, because storing their record would delete the cluster's other libraries.
+    static func diversion(to client: KVClient) -> RecordDiversion {
+        RecordDiversion(key: StoredLibrary.catalogKey) { catalog in
+            let stored = try catalog.withUnsafeBytes(StoredLibrary.decodeCatalog)
+            let sources = Sources(stored.map { ($0.name, $0.source) }) { $1 }
+            let refused = try BlockingTarget(client: client).wait {
+                try await LibraryCopy(to: $0).copy(sources, areAll: false)
+            }
+            if let first = refused.first { throw Refusal(description: "the cluster refuses \(first.name)") }
+        }
+    }
+
+    private struct Refusal: Error, CustomStringConvertible {
+        let description: String
+    }
 
     /// Loads the libraries that have changed, and returns those that the cluster refuses.
     ///

@@ -19,7 +19,10 @@ struct EtcdImportCommand: AsyncParsableCommand {
     @Option(help: ArgumentHelp("Read the etcd at this client URL, such as https://10.0.0.1:2379.", valueName: "url"))
     var from: String?
     @Option(help: ArgumentHelp("Import into this keyspace.", valueName: "number")) var keyspace: UInt16 = 0
-    @Flag(help: "Accept losing the last writes, if a running source changes or a file has a damaged meta page.")
+    @Flag(
+        help:
+            "Accept losing the last writes, if a running source changes or a file lacks its hash or has a damaged meta page."
+    )
     var force = false
     @Flag(help: "Discard an unfinished import, and open the empty keyspace to clients.") var cancel = false
     @Option(help: ArgumentHelp("Trust the source's CA certificates in this file.", valueName: "file"))
@@ -116,13 +119,11 @@ struct EtcdImportCommand: AsyncParsableCommand {
 
     private func source(reading path: String) throws -> EtcdFileSource {
         let source = try EtcdFileSource(EtcdFileSource.open(path), named: path, acceptsDamagedMetaPage: force)
-        guard !source.hasHash else { return source }
-        write(
-            "warning: \(path) has no hash, so damaged values would go unnoticed; if it is a copy of member/snap/db, it"
-                + " may also lack etcd's last writes\n",
-            to: .standardError
+        guard !source.hasHash, !force else { return source }
+        throw CtlFailure.badRequest(
+            "\(path) has no hash, so damaged values would go unnoticed; if it is a copy of member/snap/db, it may also"
+                + " lack etcd's last writes. Import a file of 'etcdctl snapshot save', or pass --force"
         )
-        return source
     }
 
     private func source(at url: String) throws -> EtcdSource {

@@ -14,9 +14,9 @@ struct ExportCommand: AsyncParsableCommand {
             UTF-8 is written in base64, as key64 or value64. A collection or a stream is written as \
             {"key":…,"type":…,"part":1,"elements":[…]}, a large one in several lines.
 
-            The tsv format has a key column and a value column, and no expiry times. Data that is not plain text is \
-            written as base64:…, so import the file with --decode-base64. It cannot hold collections: they are \
-            left out and counted, and the exit code is 7.
+            The tsv format has a key column and a value column. Data that is not plain text is written as base64:…, \
+            so import the file with --decode-base64. It cannot hold collections or expiry times: they are left out \
+            and counted, and the exit code is 7.
 
             These two formats are not snapshots. Keys are read page by page, and each page is linearizable only \
             within a shard.
@@ -141,7 +141,7 @@ struct ExportCommand: AsyncParsableCommand {
     private func open() throws -> FileDescriptor {
         guard file != "-" else { return .standardOutput }
         do {
-            return try FileDescriptor.create(file)
+            return try FileDescriptor.create(file, isSecret: true)
         } catch {
             throw CtlFailure(.error, "cannot_write", "cannot write \(file): \(error)")
         }

@@ -10,6 +10,8 @@ struct ExportRun {
         var bytes: UInt64 = 0
         /// Collections that the format cannot hold, by type; nil if there are none.
         var skipped: [String: Int]?
+        /// Strings whose expiry the format cannot hold; nil if there are none.
+        var withoutExpiry: Int?
         /// Collections that kept changing while they were read; nil if there are none.
         var changed: Int?
         var firstChangedKey: String?
@@ -20,6 +22,10 @@ struct ExportRun {
                 let types = skipped.ordered { $0.key < $1.key }.map { "\($0.key): \($0.value)" }.joined(separator: ", ")
                 return "left out \(counted(skipped.values.reduce(0, +), "collection")) (\(types)), because TSV holds "
                     + "only strings; export with --format jsonl"
+            }
+            if let withoutExpiry {
+                return "left out the expiry of \(counted(withoutExpiry, "key")), because TSV holds none; export with "
+                    + "--format jsonl"
             }
             guard let changed, let firstChangedKey else { return nil }
             return
@@ -101,6 +107,9 @@ struct ExportRun {
         var ahead: [Task<ValuePage?, any Error>] = []
         defer { for task in ahead { task.cancel() } }
         for row in rows {
+            if !writesCollections, row.type == .string, row.expiresAt != 0 {
+                summary.withoutExpiry = (summary.withoutExpiry ?? 0) + 1
+            }
             if row.hasValue {
                 append(string: row)
             } else if row.type == .string {

@@ -50,9 +50,10 @@ struct ImportRun {
     private var lastRefusal: String?
     private var lastTick: ContinuousClock.Instant
     private var lastJournal: ContinuousClock.Instant
+    /// The number of records that `options.diversion` has stored.
+    private var diverted: UInt64 = 0
     private var examples: [ImportSummary.Unacknowledged] = []
     private var expiryWarnings = ExpiryWarnings()
-    private var encodingWarning = EncodingWarning()
 
     private enum InputEnd {
         case open
@@ -83,7 +84,9 @@ struct ImportRun {
         lastMark = ledger.mark
         stepped = SteppedWrites(importer) { [mailbox] in mailbox.post(.stepped(sequence: $0, $1)) }
         connections = importer.endpoints.map { [start] in ImportConnection($0, at: start) }
-        feed = RecordFeed(importer.source, options.specification) { [mailbox] in mailbox.post(.feed($0)) }
+        feed = RecordFeed(importer.source, options.specification, diversion: options.diversion) { [mailbox] in
+            mailbox.post(.feed($0))
+        }
     }
 
     mutating func run() throws(ImportError) -> ImportSummary {
@@ -161,7 +164,6 @@ struct ImportRun {
         case .feed(.withheld(let line)): withheldLine = line
         case .feed(.records(let batch, let bytes)):
             expiryWarnings.check(batch, now: UInt64(max(0, Date().timeIntervalSince1970) * 1_000))
-            encodingWarning.check(batch, readWith: options.specification)
             batches.append(batch)
             bytesRead = bytes
         case .feed(.ended(let error, let explanation, let bytes)):
@@ -286,6 +288,8 @@ struct ImportRun {
                 } else {
                     acknowledgedEarlier += 1
                 }
+            } else if record.key == options.diversion?.key {
+                diverted += 1
             } else {
                 if !record.isContinued { lastMark = .init(records: records, line: record.line, checksum: checksum) }
                 ledger.admit(record, mark: lastMark)
@@ -340,7 +344,7 @@ struct ImportRun {
 
     // MARK: Finishing
 
-    private var acknowledged: UInt64 { acknowledgedEarlier + ledger.acknowledged - stepped.uncounted }
+    private var acknowledged: UInt64 { acknowledgedEarlier + diverted + ledger.acknowledged - stepped.uncounted }
 
     private var isOver: Bool {
         if stopped != nil { return true }
@@ -404,7 +408,7 @@ struct ImportRun {
         let firstUnsent = firstUnsentLine()
         if let firstUnsent { outputs.unacknowledged("\(firstUnsent)-\t\tnot sent: this line and all that follow") }
         let seconds = (now - start) / .seconds(1)
-        let warnings = (expiryWarnings.texts ?? []) + encodingWarning.texts
+        let warnings = expiryWarnings.texts ?? []
         let summary = ImportSummary(
             records: records,
             acknowledged: acknowledged,

@@ -34,6 +34,7 @@ public struct ImportOptions: Sendable {
     public var unacknowledgedFile: String?
     /// A file that holds the number of acknowledged records, and is rewritten about every 100 ms.
     public var progressFile: String?
+    package var diversion: RecordDiversion?
 
     /// Creates the default options for a record specification.
     public init(_ specification: RecordSpecification) {
@@ -144,4 +145,15 @@ public func escapedText(_ bytes: [UInt8]) -> String {
         }
     }
     return out
+}
+
+/// Stores one key's record in another way than by overwriting the key.
+package struct RecordDiversion: Sendable {
+    let key: [UInt8]
+    /// Takes the value on the thread that reads the file; it may block, and an error stops the import.
+    let store: @Sendable ([UInt8]) throws -> Void
+
+    package init(key: [UInt8], store: @escaping @Sendable ([UInt8]) throws -> Void) {
+        (self.key, self.store) = (key, store)
+    }
 }

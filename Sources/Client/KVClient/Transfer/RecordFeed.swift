@@ -18,11 +18,18 @@ final class RecordFeed: Sendable {
 
     private let source: any ByteSource
     private let specification: RecordSpecification
+    private let diversion: RecordDiversion?
     private let deliver: @Sendable (Event) -> Void
     private let room = DispatchSemaphore(permits: RecordFeed.batchesAheadMax)
     private let isStopped = Atomic<Bool>(false)
 
-    init(_ source: any ByteSource, _ specification: RecordSpecification, deliver: @escaping @Sendable (Event) -> Void) {
+    init(
+        _ source: any ByteSource,
+        _ specification: RecordSpecification,
+        diversion: RecordDiversion? = nil,
+        deliver: @escaping @Sendable (Event) -> Void
+    ) {
+        self.diversion = diversion
         self.source = source
         self.specification = specification
         self.deliver = deliver
@@ -97,6 +104,7 @@ final class RecordFeed: Sendable {
                         previous.isContinued = record.collection?.number ?? 1 > 1
                         add(previous)
                     }
+                    if let diversion, record.key == diversion.key { try diversion.store(record.value) }
                     if record.collection == nil { add(record) } else { held = record }
                     if isStopped.load(ordering: .acquiring) { return }
                 }

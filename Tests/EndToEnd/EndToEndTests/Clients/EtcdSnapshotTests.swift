@@ -60,8 +60,9 @@ extension EndToEnd {
                 #expect(refused.code == 9 && refused.errors.contains("kv.db is truncated"))
                 #expect(try cluster.kvctl("etcd", "status", "--keyspace", "1").text.contains("not in use"))
                 let database = cluster.folder.file("etcd/member/snap/db").path
-                let imported = try cluster.kvctl("etcd", "import", database, "--keyspace", "1")
-                #expect(imported.errors.contains("has no hash"))
+                let unchecked = try cluster.kvctl("etcd", "import", database, "--keyspace", "1")
+                #expect(unchecked.code == 1 && unchecked.errors.contains("has no hash"))
+                let imported = try cluster.kvctl("etcd", "import", database, "--keyspace", "1", "--force")
                 #expect(try imported.successfulText().contains("2 keys and 1 lease"))
                 #expect(imported.text.contains("the source's revision 6"))
             }

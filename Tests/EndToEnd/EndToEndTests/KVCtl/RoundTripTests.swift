@@ -102,13 +102,28 @@ extension EndToEnd {
             }
         }
 
-        @Test func `a TSV export that is not decoded causes a warning`() throws {
+        @Test func `encoded columns of TSV are stored only after the user's choice`() throws {
             try TestCluster.run(nodes: 1) { cluster in
-                let lines = Array("a\ttext\nb\tbase64:/w==\nbase64:/w==\tc\n".utf8)
-                let plain = try cluster.kvctl("import", "-", input: lines)
-                #expect(plain.code == 0 && plain.errors.contains("warning: line 2 and 1 more"), "\(plain.everything)")
-                #expect(try cluster.connect(1).ask("GET", "b") == .text("base64:/w=="))
-                #expect(try !cluster.kvctl("import", "-", "--decode-base64", input: lines).errors.contains("warning"))
+                let (client, file) = (try cluster.connect(1), cluster.folder.file("records.tsv"))
+                try Data("a\ttext\nb\tbase64:YQ==\n".utf8).write(to: file)
+                let plain = try cluster.kvctl("import", file.path)
+                #expect(plain.code == 7 && plain.errors.contains("line 2: a column starts"), "\(plain.everything)")
+                #expect(try client.ask("EXISTS", "b") == .number(0))
+                for (flag, value) in [("--no-decode-base64", "base64:YQ=="), ("--decode-base64", "a")] {
+                    try cluster.kvctl("import", file.path, flag).successfulText()
+                    #expect(try client.ask("GET", "b") == .text(value))
+                }
+            }
+        }
+
+        @Test func `an export is private, and fails if it loses an expiry`() throws {
+            try TestCluster.run(nodes: 1) { cluster in
+                try cluster.connect(1).run("SET lock held EX 1000")
+                for (name, code) in [("all.jsonl", 0), ("all.tsv", 7), ("all.rdb", 0)] {
+                    let path = cluster.folder.file(name).path
+                    #expect(try cluster.kvctl("export", path).code == Int32(code))
+                    #expect(try FileManager.default.attributesOfItem(atPath: path)[.posixPermissions] as? Int == 0o600)
+                }
             }
         }
 
@@ -124,6 +139,11 @@ extension EndToEnd {
                     try target.loadLibrary("own", returning: 1)
                     try other.kvctl("import", "--from", "kv://127.0.0.1:\(cluster.node(1).http)").successfulText()
                     #expect(try target.ask("FCALL", "a", "0") == .number(7))
+                    let lines = cluster.folder.file("all.jsonl").path
+                    try client.loadLibrary("a", returning: 9)
+                    try cluster.kvctl("export", lines).successfulText()
+                    try other.kvctl("import", lines).successfulText()
+                    #expect(try target.ask("FCALL", "a", "0") == .number(9))
                     #expect(try target.ask("FCALL", "own", "0") == .number(1))
                 }
             }

@@ -209,6 +209,7 @@ public struct RecordReader {
             try readHeader()
             return nil
         }
+        try checkBase64()
         var record = Record(ordinal: nextOrdinal, line: line, key: [], value: [])
         if specification.format == .jsonl {
             try fillFromJSON(&record)
@@ -244,6 +245,17 @@ public struct RecordReader {
             "line \(parser.line): '\(shown)' is not UTF-8; name the encoding, such as --encoding windows-1252, "
             + "or pass --encoding bytes to store the data unchanged"
         throw .badJSON(line: parser.line, what: "invalid UTF-8")
+    }
+
+    /// Rejects a column of a TSV export that would be stored as its encoded text.
+    private mutating func checkBase64() throws(RecordError) {
+        guard specification.format == .tsv, specification.refusesBase64, !specification.decodesBase64,
+            let position = (0..<parser.count).first(where: { parser.column($0).starts(with: base64Mark) })
+        else { return }
+        explanation =
+            "line \(line): a column starts with 'base64:'. If the file is an export, pass --decode-base64. If that is"
+            + " ordinary text, pass --no-decode-base64"
+        throw .badBase64(line: line, column: Column.number(position + 1).description)
     }
 
     /// Rejects a TSV column with an unclosed quote, which suggests a quoted value split at a tab or line break.

@@ -67,6 +67,8 @@ public struct RecordSpecification: Sendable, Equatable {
     public var encoding: InputEncoding?
     /// Whether a first row that looks like a title is refused.
     public var refusesTitle = true
+    /// Whether a TSV column that starts with `base64:` is refused unless `decodesBase64` is set.
+    public var refusesBase64 = true
 
     /// The normalized column names that the header must contain.
     var namedColumns: Set<String> {
