@@ -30,6 +30,7 @@ struct EtcdListenerService: Service {
         guard let address = configuration.etcd.address.listen else { return nil }
         var settings = EtcdSettings(transport: configuration.grpcSettings(security, buffers))
         settings.access = configuration.keyspaceAccess
+        settings.reportMissingGrants = { node.setHostAlarm(.etcdGrantMissing, $0) }
         settings.requestBytesMax = configuration.etcd.requestBytes
         settings.responseBytesMax = min(configuration.etcd.responseBytes, configuration.memoryPlan.replyBytes)
         settings.operationsMax = configuration.etcd.transactionOperations

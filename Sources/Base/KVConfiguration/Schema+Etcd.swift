@@ -6,7 +6,7 @@ extension NodeConfiguration {
         package var keyspace = 0
         /// The value of `etcd.client_ca`.
         package var clientAuthority: String?
-        package var needsExplicitGrants = false
+        package var needsExplicitGrants = true
         /// How long old versions stay readable before automatic compaction; zero if only clients compact.
         package var retention = Duration.zero
         package var requestBytes = 0
@@ -43,8 +43,8 @@ extension Schema {
         .flag(
             "etcd.explicit_grants",
             \.etcd.needsExplicitGrants,
-            "false",
-            "Admits only administrators, and users whose grant or key pattern starts with etcd:. Otherwise, a right to "
+            "true",
+            "Admits only administrators, and users whose grant or key pattern starts with etcd:. If false, a right to "
                 + "all keys, such as ~*, also covers the keyspaces. Use the same value on all nodes."
         ),
         .duration(

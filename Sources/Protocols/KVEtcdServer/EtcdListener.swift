@@ -48,6 +48,7 @@ package final class EtcdListener: Sendable {
         let server = await makeServer()
         let measuring = loop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in
             server.tokens.lifetimes.tick()
+            server.settings.reportMissingGrants(server.missingGrants.tick())
             server.keyspace.status { if case .success(let status) = $0 { server.metrics.update(status) } }
         }
         defer { measuring.cancel() }

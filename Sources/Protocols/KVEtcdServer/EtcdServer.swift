@@ -17,6 +17,7 @@ final class EtcdServer: DualServer {
     let service: any KeyValueService
     let authenticator: Authenticator
     let tokens: LoginTokens
+    let missingGrants: MissingGrants
     let member: MemberIdentity
     let settings: EtcdSettings
     let metrics: EtcdMetrics
@@ -37,6 +38,7 @@ final class EtcdServer: DualServer {
     ) {
         (self.keyspace, self.service, self.authenticator, self.tokens) = (keyspace, service, authenticator, tokens)
         (self.member, self.settings, metrics, self.logger) = (member, settings, EtcdMetrics(registry), logger)
+        missingGrants = MissingGrants(authenticator.control)
         let transport = settings.transport
         callBudget = ByteBudget(bytesMax: settings.callBytesMax, partOf: transport.buffers)
         limits = CallLimits(

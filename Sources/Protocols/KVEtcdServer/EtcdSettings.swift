@@ -26,6 +26,8 @@ package struct EtcdSettings: Sendable {
     package var callBytesMax = 256 << 20
     /// Returns the common name in a client's verified certificate.
     package var certifiedName: @Sendable (any Channel) -> String? = { _ in nil }
+    /// Takes the text of the alarm about missing grants once a second, or nil if there is nothing to report.
+    package var reportMissingGrants: @Sendable (String?) -> Void = { _ in }
 
     package init(transport: GRPCSettings = GRPCSettings()) {
         self.transport = transport

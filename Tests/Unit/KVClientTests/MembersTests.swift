@@ -283,6 +283,11 @@ extension MembersTests {
         #expect(verdict.isHealthy && verdict.notes == ["node 1: hot_slot: 7"])
     }
 
+    @Test func `a user who lacks a grant cannot make the cluster unhealthy`() throws {
+        let denying = #"{"node":"1","ready":true,"alarms":["etcd_grant_missing: app"],"groups":[]}"#
+        #expect(ClusterVerdict([try Self.answer(1, denying)]).isHealthy)
+    }
+
     @Test func `the peer list of a node that lost its data is ignored`() throws {
         let peer = "{\"id\":\"2\",\"connected\":false,\"addresses\":{\"http\":\"h:2\"}}"
         let founder = "{\"id\":\"3\",\"connected\":false,\"addresses\":{\"http\":\"h:3\"}}"

@@ -43,8 +43,48 @@ struct EtcdAccessTests {
         bench.change(.addUser("app", isAdministrator: false, passwordHash: "", grants: grants))
         #expect(try bench.call("kv/range", "key: 'a'").status == nil)
         for (path, request) in [("kv/range", "key: 'b'"), ("kv/put", "key: 'a'"), ("lease/revoke", "ID: 4")] {
-            #expect(try bench.call(path, request).status == (isExplicit ? Self.denied : nil))
+            #expect(try bench.call(path, request).status == (isExplicit ? Self.lacking("rw") : nil))
         }
+    }
+
+    private static func lacking(_ permissions: String) -> String {
+        "\(denied): user 'app' lacks the grant \(permissions):etcd:0:, and a right to all keys does not cover etcd's;"
+            + " see 'kvctl user grant'"
+    }
+
+    @Test(arguments: [
+        ("kv/range", "key: 'a'"), ("kv/txn", "compare { key: 'a' }"), ("lease/grant", ""), ("lease/leases", ""),
+        ("lease/keepalive", "ID: 4"), ("lock/lock", "name: 'a'"), ("election/observe", "name: 'a'"),
+        ("election/leader", "name: 'a'"), ("watch", "create_request { key: 'a' }"),
+    ]) func `a Redis user is told its missing grant, and named in an alarm`(_ path: String, _ request: String) throws {
+        let bench = EtcdBench(needsLogin: true) { $0.certifiedName = { _ in "app" } }
+        let writes = ["set", "del"].map { CommandCatalog.Entry($0, categories: ["write"]) }
+        let catalog = CommandCatalog(["get", "scan"].map { .init($0, categories: []) } + writes)
+        bench.server.authenticator.control.adopt(catalog)
+        let edit = try UserEdit.parse("app", text: bytes("on ~* +get +scan +set +del"), catalog)
+        bench.change(.setUsers([edit], isLoginDemanded: false))
+        let status = try bench.call(path, request).status
+        if path == "watch" {
+            let reason = "rpc error: code = PermissionDenied desc = " + Self.lacking("rw").dropFirst(2)
+            #expect(bench.keyspace.watchRequests == [.refused(reason: reason)])
+        } else {
+            #expect(status == Self.lacking("rw"))
+        }
+        #expect(bench.keyspace.commands.isEmpty)
+        #expect(bench.server.missingGrants.tick()?.contains("'kvctl user grant app rw etcd:0:'") == true)
+        bench.change(.grant("app", [AccessGrant(.all, prefix: bytes("etcd:0:"))]))
+        #expect(bench.server.missingGrants.tick() == nil)
+        #expect(try bench.call(path, request).status == nil)
+    }
+
+    @Test func `the alarm is only about access that a right to all keys gave, and ends by itself`() throws {
+        let bench = EtcdBench(needsLogin: true) { $0.certifiedName = { _ in "app" } }
+        bench.change(.addUser("app", isAdministrator: false, passwordHash: "", grants: [.init(.read, prefix: [])]))
+        #expect(try bench.call("kv/put", "key: 'a'").status == Self.denied)
+        #expect(bench.server.missingGrants.tick() == nil)
+        #expect(try bench.call("kv/range", "key: 'a'").status == Self.lacking("r"))
+        for _ in 1..<MissingGrants.rememberedSeconds { #expect(bench.server.missingGrants.tick() != nil) }
+        #expect(bench.server.missingGrants.tick() == nil)
     }
 
     @Test func `the prefix of a range is a prefix of all its keys`() {

@@ -88,9 +88,7 @@ final class Users: AccessAdministration {
     }
 
     @Test func `the console obeys explicit grants`() async throws {
-        var settings = HTTPSettings()
-        settings.keyspaceAccess.needsExplicitGrant = true
-        try await run(settings) { http async throws in
+        try await run { http async throws in
             for prefix in ["", "etcd:0:"] {
                 _ = try await http.send(.put, "/admin/v1/users/app/grants?permissions=r&prefix=" + prefix, Self.root)
                 let answer = try await http.send(.get, "/v1/browse/value?keyspace=0&key=a", Self.app)

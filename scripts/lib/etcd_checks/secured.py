@@ -95,6 +95,14 @@ def check_certificates(trial: Trial) -> None:
     say("  a certificate gives its user's grants; other authorities and unknown users are refused")
 
 
+def check_redis_user(secured: SecuredCluster) -> None:
+    secured.kvctl("user", "set", "cache", f"on >{secured.password} ~* &* +@all -@dangerous")
+    read = partial(secured.etcdctl, "--user", f"cache:{secured.password}", "get", "/shared/a", "--print-value-only")
+    eventually(lambda: expect_refusal("user 'cache' lacks the grant rw:etcd:0:", read))
+    secured.kvctl("user", "grant", "cache", "r", "etcd:0:")
+    eventually(lambda: expect("the value after the grant", read(), "1"))
+
+
 def check_logins(trial: Trial) -> None:
     secured = SecuredCluster(trial, needs_certificates=False)
     etcdctl, administer = secured.etcdctl, secured.administer
@@ -105,6 +113,7 @@ def check_logins(trial: Trial) -> None:
     expect_refusal("kvctl", lambda: administer("user", "list"))
     expect_refusal("etcdserver: user name is empty", lambda: etcdctl("get", "/app/a"))
     expect_refusal("etcdserver: authentication failed", lambda: etcdctl("--user", "app:wrong", "get", "/app/a"))
+    check_redis_user(secured)
     say("  a login gives its user's grants; anonymous clients and wrong passwords are refused")
 
 

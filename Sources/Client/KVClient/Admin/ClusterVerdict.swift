@@ -7,7 +7,7 @@ public struct ClusterVerdict: Sendable, Equatable {
 
     /// These alarms say nothing about the nodes, so they must not stop a rolling restart, which waits for health.
     private static let advisoryAlarms = [
-        "hot_slot:", "backup_behind:", "standby_behind:", "standby_inconsistent:", "few_voters:",
+        "hot_slot:", "backup_behind:", "standby_behind:", "standby_inconsistent:", "few_voters:", "etcd_grant_missing:",
     ]
 
     /// Whether nothing is wrong.
@@ -17,7 +17,7 @@ public struct ClusterVerdict: Sendable, Equatable {
     ///
     /// Every node must respond, be ready, have no alarm and belong to the same cluster. Every group must have exactly
     /// one leader in its highest term. Removed nodes, unreachable endpoints that are not members, and the alarms
-    /// about hot slots, backups, the standby and too few voters only add a note.
+    /// about hot slots, backups, the standby, too few voters and missing grants only add a note.
     public init(_ answers: [NodeAnswer<NodeStatus>]) {
         var reasons: [String] = []
         var notes: [String] = []

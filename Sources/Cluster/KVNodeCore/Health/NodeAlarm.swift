@@ -77,6 +77,8 @@ package enum NodeAlarm: String, Sendable, CaseIterable {
     case standbyInconsistent = "standby_inconsistent"
     /// This node cannot use a setting that the cluster stores.
     case settingRefused = "setting_refused"
+    /// A user was denied an etcd call, because its right to all keys does not cover etcd keyspaces.
+    case etcdGrantMissing = "etcd_grant_missing"
     /// One slot causes over half of the load of a busy node.
     case hotSlot = "hot_slot"
 }

@@ -4,7 +4,7 @@ package import KVAdminModel
 ///
 /// A node announces its conditions with its addresses, so that the console of every node can apply them too.
 package struct KeyspaceAccess: Sendable, Equatable {
-    private static let grantStart = "etcd:"
+    static let grantStart = "etcd:"
     private static let addressStart = "etcd."
     private static let certificateSuffix = ".certificate"
     private static let explicitSuffix = ".explicit"
@@ -13,7 +13,7 @@ package struct KeyspaceAccess: Sendable, Equatable {
     /// Whether `etcd.client_ca` is set.
     package var needsCertificate = false
     /// The setting `etcd.explicit_grants`.
-    package var needsExplicitGrant = false
+    package var needsExplicitGrant = true
 
     package init(keyspace: Int = 0) { self.keyspace = keyspace }
 
@@ -31,12 +31,25 @@ package struct KeyspaceAccess: Sendable, Equatable {
     /// Whether the user may read or write any key of the keyspace.
     @export(interface)
     package func admits(_ user: Principal) -> Bool {
-        let (user, scope) = (rights(of: user), scope)
+        user.isAdministrator || !permissions(of: rights(of: user)).isEmpty
+    }
+
+    /// The grant that would replace those of the user's rights that do not count, such as `rw:etcd:0:` for `~*`.
+    @export(interface)
+    package func missingGrant(of user: Principal) -> AccessGrant {
+        let ignored = user.keepingKeys { !$0.starts(with: Self.grantStart.utf8) }
+        return AccessGrant(permissions(of: ignored), prefix: scope)
+    }
+
+    /// The permissions that the user has for at least one key under `scope`.
+    private func permissions(of user: Principal) -> Permissions {
+        let scope = scope
         guard let permit = user.permit else {
-            return user.isAdministrator || user.grants.contains { zip($0.prefix, scope).allSatisfy(==) }
+            return Permissions(user.grants.filter { zip($0.prefix, scope).allSatisfy(==) }.map(\.permissions))
         }
         let uses: [(String, Permissions)] = [("get", .read), ("scan", .read), ("set", .write), ("del", .write)]
-        return uses.contains { permit.part(allowing: [$0])?.allowsSomeKey($1, under: scope) == true }
+        let allowed = uses.filter { permit.part(allowing: [$0])?.allowsSomeKey($1, under: scope) == true }
+        return Permissions(allowed.map(\.1))
     }
 
     /// These conditions for a keyspace, together with those of all its listeners.

@@ -47,7 +47,7 @@ final class EtcdClient {
 
     /// Logs an explanation for the connection's first denied call.
     ///
-    /// The error itself cannot carry the explanation, because clients expect etcd's exact text.
+    /// The error itself has etcd's exact text, because clients compare it.
     func noteDenial(of caller: Caller, _ method: EtcdMethod) {
         guard !exchange(&hasLoggedDenial, with: true) else { return }
         let right =
@@ -74,12 +74,13 @@ final class Caller {
     private let proof: Proof
     private let control: AccessControl
     private let access: KeyspaceAccess
+    private let missingGrants: MissingGrants
     private let scope: [UInt8]
     private var generation: UInt64 = 0
 
     init(_ proof: Proof, _ server: EtcdServer) {
         (self.proof, control) = (proof, server.authenticator.control)
-        access = server.settings.access
+        (access, missingGrants) = (server.settings.access, server.missingGrants)
         (session, scope) = (ClientSession(server.service, control), access.scope)
         if case .token(let login) = proof { session.begin(as: login.user, with: login.password) }
     }
@@ -92,6 +93,18 @@ final class Caller {
     var hasExpiredToken: Bool { if case .expiredToken = proof { true } else { false } }
 
     var name: String { if case .certificate(let name) = proof { name } else { session.principal?.name ?? "" } }
+
+    /// Returns the user's rights if they pass a test; nil if the user may do everything.
+    /// - Throws: if they fail it, or the caller must log in.
+    @discardableResult
+    func require(_ isAllowed: (KeyRights) throws -> Bool) throws -> KeyRights? {
+        guard let rights = try restriction() else { return nil }
+        guard try !isAllowed(rights) else { return rights }
+        guard case .limited(let user) = session.standing, try isAllowed(KeyRights(principal: user, scope: scope)) else {
+            throw EtcdError.denied
+        }
+        throw missingGrants.deny(user.name, lacking: access.missingGrant(of: user))
+    }
 
     /// The user's current rights; nil if the user may do everything.
     /// - Throws: if the caller must log in.

@@ -54,13 +54,14 @@ struct KeyRights {
         return leases.isEmpty || allows(.put, .everything) ? [] : leases.sorted()
     }
 
-    /// Checks the keys in a `LeaseTimeToLiveResponse`.
-    func require(_ use: Use, forLeaseKeysIn reply: EtcdReply) throws {
+    /// Whether the user may use all keys in a `LeaseTimeToLiveResponse`.
+    func allows(_ use: Use, leaseKeysIn reply: EtcdReply) throws -> Bool {
         try reply.message.withUnsafeBytes { bytes in
             var fields = ProtobufReader(bytes)
             while let field = try fields.next() {
-                if field == 5, !allows(use, EtcdKeyRange(try fields.bytes())) { throw EtcdError.denied }
+                if field == 5, !allows(use, EtcdKeyRange(try fields.bytes())) { return false }
             }
+            return true
         }
     }
 

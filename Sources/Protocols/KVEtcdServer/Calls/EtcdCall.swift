@@ -156,22 +156,18 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
 
     /// Calls `next` once it is known that the caller may run the command.
     func authorize(_ command: EtcdCommand, then next: @escaping @Sendable () -> Void) throws {
-        guard let rights = try caller.restriction() else { return next() }
-        guard rights.allows(command) else { throw EtcdError.denied }
-        checkKeys(ofLeases: rights.leasesToCheck(for: command)[...], rights, then: next)
+        guard let rights = try caller.require({ $0.allows(command) }) else { return next() }
+        checkKeys(ofLeases: rights.leasesToCheck(for: command)[...], then: next)
     }
 
-    private func checkKeys(
-        ofLeases leases: ArraySlice<Int64>,
-        _ rights: KeyRights,
-        then next: @escaping @Sendable () -> Void
-    ) {
+    private func checkKeys(ofLeases leases: ArraySlice<Int64>, then next: @escaping @Sendable () -> Void) {
         guard let lease = leases.first else { return next() }
         server.keyspace.run(
             .timeToLive(lease: lease, withKeys: true),
             completion: resuming { [self] result in
-                try rights.require(.put, forLeaseKeysIn: result.get())
-                checkKeys(ofLeases: leases.dropFirst(), rights, then: next)
+                let reply = try result.get()
+                try caller.require { try $0.allows(.put, leaseKeysIn: reply) }
+                checkKeys(ofLeases: leases.dropFirst(), then: next)
             }
         )
     }
@@ -200,7 +196,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
     func finish(_ error: EtcdError?) {
         client.loop.assertInEventLoop()
         guard !hasEnded else { return }
-        if error == .denied { client.noteDenial(of: caller, method) }
+        if error?.code == .permissionDenied { client.noteDenial(of: caller, method) }
         close(error?.code ?? .ok)
         line.end(error)
     }

@@ -53,7 +53,7 @@ final class Contender: LastingCall, @unchecked Sendable {
     }
 
     func start(lease: Int64) throws {
-        guard try call.caller.restriction()?.allows(.read, queue) != false else { throw EtcdError.denied }
+        try call.caller.require { $0.allows(.read, queue) }
         call.lasting = self
         guard lease != 0 else {
             return try call.run(.grant(lease: 0, seconds: Self.leaseSeconds)) { [self] in

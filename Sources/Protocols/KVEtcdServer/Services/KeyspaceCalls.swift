@@ -39,7 +39,7 @@ enum KeyspaceCalls {
     static func timeToLive(_ call: EtcdCall, _ request: ByteBuffer) throws {
         let (lease, keys) = try numbers(request)
         try call.run(.timeToLive(lease: lease, withKeys: keys != 0)) { reply in
-            try call.caller.restriction()?.require(.read, forLeaseKeysIn: reply)
+            try call.caller.require { try $0.allows(.read, leaseKeysIn: reply) }
             call.send(reply)
         }
     }

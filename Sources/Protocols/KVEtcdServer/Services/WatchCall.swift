@@ -13,7 +13,6 @@ import KVService
 final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
     /// The approximate memory overhead of an unread response, in addition to its bytes.
     private static let responseBytes = 256
-    private static let denial = "rpc error: code = PermissionDenied desc = \(EtcdError.denied.message)"
     private static let expiry = "rpc error: code = Unauthenticated desc = \(EtcdError.invalidToken.message)"
 
     private let call: EtcdCall
@@ -37,16 +36,26 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
     func receive(_ message: UnsafeRawBufferPointer) throws {
         guard var request = try RequestDecoding.watchRequest(message) else { return }
         if case .create(let watch) = request {
-            let hasExpired = call.caller.hasExpiredToken
-            let isAllowed = try !hasExpired && call.caller.restriction()?.allows(.read, watch.keys) != false
-            requested.append(isAllowed ? watch.keys : nil)
-            if !isAllowed { request = .refused(reason: hasExpired ? Self.expiry : Self.denial) }
+            let refusal = try refusal(of: watch.keys)
+            requested.append(refusal == nil ? watch.keys : nil)
+            if let refusal { request = .refused(reason: refusal) }
         }
         if call.unreadBytes > 0 {
             unreadAnswerCount += 1
             try call.charge(Self.responseBytes)
         }
         stream?.send(request)
+    }
+
+    /// Why the user may not watch a range; nil if it may.
+    private func refusal(of keys: EtcdKeyRange) throws -> String? {
+        guard !call.caller.hasExpiredToken else { return Self.expiry }
+        // A user who must log in again ends the whole stream.
+        _ = try call.caller.restriction()
+        do { try call.caller.require { $0.allows(.read, keys) } } catch {
+            return "rpc error: code = PermissionDenied desc = \(EtcdError(error).message)"
+        }
+        return nil
     }
 
     func outputDrained() {
@@ -82,11 +91,10 @@ final class WatchCall: LastingCall, EtcdWatchSink, @unchecked Sendable {
     private func checkRights() throws {
         guard !call.caller.hasExpiredToken else { return }
         let current = call.server.authenticator.control.generation
-        guard exchange(&generation, with: current) != current, let rights = try call.caller.restriction() else {
-            return
+        guard exchange(&generation, with: current) != current else { return }
+        try call.caller.require { rights in
+            (requested.compactMap { $0 } + watched.values).allSatisfy { rights.allows(.read, $0) }
         }
-        let ranges = requested.compactMap { $0 } + watched.values
-        guard ranges.allSatisfy({ rights.allows(.read, $0) }) else { throw EtcdError.denied }
     }
 
     /// Notes the creation or the end of a watch from a `WatchResponse`.

@@ -21,7 +21,7 @@ struct ACLUser {
 
     /// Writes the reply to ACL GETUSER.
     func write(to output: inout ByteBuffer, isRESP3: Bool) {
-        let (flags, selectors) = (user.flagWords, user.selectors)
+        let (flags, selectors) = (user.flagWords, user.shownSelectors)
         output.writeMapHead(6, isRESP3: isRESP3)
         output.writeBulk("flags")
         output.writeSetHead(flags.count, isRESP3: isRESP3)

@@ -169,10 +169,13 @@ extension AccessUser {
         return flags.map(\.word)
     }
 
+    /// The selectors as they are shown; applying their rules to a new user gives the same permissions.
+    package var shownSelectors: [ACLSelector] { selectors + selectors.compactMap(\.omittedKeyspaces) }
+
     /// The user's rules as ACL LIST shows them; slow hashes and tokens are never shown.
     package func ruleText(withPasswords: Bool) -> [UInt8] {
         let passwords = withPasswords ? (rules?.passwords ?? []).map { ACLRule.addPassword($0).word } : []
-        let selectors = selectors
+        let selectors = shownSelectors
         let words = flagWords + passwords + selectors[0].words + selectors.dropFirst().map { parenthesized($0.words) }
         return Array(words.joined(separator: [UInt8(ascii: " ")]))
     }

@@ -61,8 +61,15 @@ package struct ACLSelector: Sendable, Equatable {
         }
     }
 
-    // If a selector has the pattern `*`, its other patterns are omitted. They add nothing, and `apply` would refuse to
-    // read them back.
+    /// A selector for the patterns of etcd keyspaces that `keyWords` omits; nil if there are none.
+    var omittedKeyspaces: ACLSelector? {
+        let omitted = keys.filter { $0.pattern.starts(with: KeyspaceAccess.grantStart.utf8) }
+        guard keys.contains(.all), !omitted.isEmpty else { return nil }
+        return ACLSelector(startsWithAllCommands: startsWithAllCommands, commands: commands, keys: omitted)
+    }
+
+    // If a selector has the pattern `*`, its other patterns are omitted, because `apply` would refuse to read them
+    // back.
 
     package var keyWords: [[UInt8]] {
         (keys.contains(.all) ? [KeyRule.all] : keys).map { PermissionRule.keys($0).word }
