@@ -46,6 +46,12 @@ package struct Database: Hashable, Comparable, Sendable {
         return key.starts(with: prefixes[number]) ? number : 0
     }
 
+    /// Whether a name starts with the reserved bytes, so that no key of database 0 can have it.
+    @inline(__always)
+    package static func isReserved(_ name: some Collection<UInt8>) -> Bool {
+        name.first == 0xff && name.starts(with: reserved)
+    }
+
     /// Empty for database 0.
     package var prefix: [UInt8] { Self.prefixes[number] }
 
@@ -73,6 +79,8 @@ package struct DatabaseSet: Equatable, Sendable {
     package init(_ databases: [Database]) { rawValue = databases.reduce(0) { $0 | DatabaseSet($1).rawValue } }
 
     package mutating func formUnion(_ other: DatabaseSet) { rawValue |= other.rawValue }
+
+    package func intersection(_ other: DatabaseSet) -> DatabaseSet { DatabaseSet(rawValue: rawValue & other.rawValue) }
 
     package func contains(_ database: Database) -> Bool { Int(rawValue) >> database.number & 1 == 1 }
 }

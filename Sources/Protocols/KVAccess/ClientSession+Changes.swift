@@ -60,8 +60,10 @@ extension ClientSession {
         case .free: return filter
         case .locked: throw Self.lockedError
         case .limited(let principal):
-            let prefixes = try principal.running([Self.changesCommand]).readablePrefixes
-            if let part = filter.narrowed(to: prefixes) { return part }
+            let reader = try principal.running([Self.changesCommand])
+            var part = filter.narrowed(to: reader.readablePrefixes)
+            part?.databases = filter.databases.intersection(reader.databases)
+            if let part, part.databases != .none { return part }
             let text = "this user may read none of the watched keys; ask an administrator for permission"
             throw ServiceError(.permissionDenied, text)
         }

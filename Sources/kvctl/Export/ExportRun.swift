@@ -71,7 +71,7 @@ struct ExportRun {
 
     mutating func run() async throws -> Summary {
         // One scan is enough if everything is selected, or if the options already spell a database's prefix.
-        let isStored = [names.prefix, names.start, names.end ?? []].contains { $0.starts(with: Database.reserved) }
+        let isStored = [names.prefix, names.start, names.end ?? []].contains { Database.isReserved($0) }
         if isStored || (names.prefix.isEmpty && names.start.isEmpty && names.end == nil) {
             try await appendKeys(of: .first) { _ in true }
         } else {

@@ -40,6 +40,17 @@ import Testing
         #expect(!allows(session, "a:1") { $0.delete($1, tag: 0) })
     }
 
+    @Test(arguments: [("+get ~*", false), ("+get +select ~*", true), ("+get ~* (+select)", true)])
+    func `a key of another database needs the right to select`(_ rules: String, _ expected: Bool) throws {
+        let (session, second) = (try session(rules), try #require(Database(1)))
+        var batch = RequestBatch()
+        second.stored("k".utf8).withUnsafeBytes { batch.get($0, tag: 0) }
+        #expect(session.mayDo(batch) == expected)
+        #expect(allows(session, "k") { $0.get($1, tag: 0) })
+        let reader = try #require(session.principal).running(["get"])
+        #expect(reader.readableRanges.contains { $0.contains(second.stored("k".utf8)) } == expected)
+    }
+
     @Test func `every request of a transaction is checked`() throws {
         let session = try session("+set ~*")
         let isAllowed = allows(session, "k") { batch, key in

@@ -41,7 +41,7 @@ final class FakeServer: Sendable {
 
     /// Starts a server.
     ///
-    /// A client's initial PING bypasses the script. It is answered automatically, unless `hangs` is set.
+    /// A client's initial PING or KV.STOREDKEYS bypasses the script. It is answered automatically, unless `hangs` is set.
     static func start(hangs: Bool = false, _ script: @escaping Script) async throws -> FakeServer {
         let log = Log()
         let channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -90,7 +90,7 @@ private final class ScriptHandler: ChannelInboundHandler {
         while let request = try? decoder.next(&unread) {
             guard case .array(let words) = request else { continue }
             let texts = words.map { Self.text(of: $0.bytes ?? []) }
-            guard texts != ["PING"] else {
+            guard texts != ["PING"], texts != ["KV.STOREDKEYS"] else {
                 if !hangs { context.writeAndFlush(NIOAny(ByteBuffer(string: "+PONG\r\n")), promise: nil) }
                 continue
             }

@@ -115,13 +115,14 @@ public final class KVClient: Sendable {
     ) {
         self.configuration = configuration
         let eventLoopGroup = eventLoopGroup ?? MultiThreadedEventLoopGroup.singleton
-        let options = RESPConnection.Options(
+        var options = RESPConnection.Options(
             connectTimeout: configuration.connectTimeout,
             requestTimeout: Self.attemptTimeout(configuration, nodes: configuration.endpoints.count),
             inFlightMax: configuration.inFlightMax,
             credentials: configuration.credentials,
             tls: configuration.tls
         )
+        options.usesStoredKeys = true
         slots = configuration.endpoints.map { ConnectionSlot(endpoint: $0, options: options, group: eventLoopGroup) }
         http = HTTPAccess(configuration)
         watching = HTTPAccess(configuration, connectionsMax: ClientLimits.watchesMax)
@@ -294,7 +295,7 @@ public final class KVClient: Sendable {
             }
             let reply = try await connection.send(request: request)
             guard case .error(let code, let message) = reply else { return .done(reply) }
-            switch ReplyCode(code) {
+            switch ReplyCode(code, message) {
             case .retryable: return .again("\(slot.endpoint): \(code) \(message)", reached: true)
             case .unknown where mayRepeat:
                 return .again("\(slot.endpoint): \(code) \(message)", reached: true, wasSent: true)

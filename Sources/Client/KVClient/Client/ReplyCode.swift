@@ -7,11 +7,13 @@ enum ReplyCode: Equatable {
     /// The request had no effect, and a retry would fail too.
     case final
 
-    init(_ code: String) {
+    init(_ code: String, _ message: String) {
         switch code {
         case "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING", "MASTERDOWN", "READONLY", "MOVED", "ASK":
             self = .retryable
         case "UNKNOWN": self = .unknown
+        // Another caller's command has failed on the same connection, and this write does not depend on it.
+        case "ERR" where message.hasPrefix("the write was not run"): self = .retryable
         default: self = .final
         }
     }

@@ -26,6 +26,8 @@ public final class RESPConnection: Sendable {
         public var credentials: Credentials?
         /// The TLS settings; nil for plaintext.
         public var tls: ClientTLS?
+        /// Whether a key may start with the prefix of a database, as the keys of a listing do.
+        var usesStoredKeys = false
 
         /// Options with these values.
         public init(
@@ -110,7 +112,10 @@ public final class RESPConnection: Sendable {
         promise.completeWithTask {
             let reply: RESPValue
             do throws(ClientError) {
-                reply = try await self.send(options.credentials?.respWords ?? [Array("PING".utf8)])
+                let greeting = [Array((options.usesStoredKeys ? "KV.STOREDKEYS" : "PING").utf8)]
+                reply = try await self.send(options.credentials?.respWords ?? greeting)
+                // If the node refuses this command, its error for such a key names the cause.
+                if options.credentials != nil, options.usesStoredKeys { _ = try await self.send(greeting) }
             } catch {
                 self.close()
                 // Only the handshake was sent, so this is a connection failure.
@@ -120,7 +125,7 @@ public final class RESPConnection: Sendable {
             // Without credentials, ignore an error here: a secured node will refuse each later request.
             guard options.credentials != nil, case .error(let code, let message) = reply else { return self }
             self.close()
-            guard ReplyCode(code) == .final else {
+            guard ReplyCode(code, message) == .final else {
                 throw ClientError.cannotConnect("\(self.endpoint): \(code) \(message)")
             }
             throw ClientError.rejected(code: code, message: message)

@@ -132,7 +132,7 @@ struct ImportRun {
 
     private mutating func connect(at now: ContinuousClock.Instant) {
         guard stopped == nil else { return }
-        let connection = RESPConnection.Options(
+        var connection = RESPConnection.Options(
             connectTimeout: options.connectTimeout,
             // With several endpoints, time out early enough to retry on another one before the import gives up.
             requestTimeout: connections.count > 1
@@ -141,6 +141,7 @@ struct ImportRun {
             credentials: options.credentials,
             tls: options.tls
         )
+        connection.usesStoredKeys = true
         for index in connections.indices {
             guard let at = connections[index].connectAt, at <= now else { continue }
             let generation = connections[index].connecting()
@@ -220,7 +221,7 @@ struct ImportRun {
             lastRefusal = nil
             patience.acknowledged(at: time)
             imported(ledger.acknowledge(sequence))
-        case .error(let code, let message) where ReplyCode(code) == .final:
+        case .error(let code, let message) where ReplyCode(code, message) == .final:
             if !ledger.rephrase(sequence, after: code, message) { refuse(sequence, "\(code) \(message)") }
         case .error(let code, let message):
             lastRefusal = "\(code) \(message)"

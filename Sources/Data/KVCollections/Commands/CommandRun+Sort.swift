@@ -123,8 +123,11 @@ extension CommandRun {
             $0 + 2 < suffix.endIndex ? $0 : nil
         }
         let key = Bytes(Array(pattern[..<star]) + member + suffix[..<(arrow ?? suffix.endIndex)])
-        // Never read system keys. The permission check covers only the text before the `*`, and substituting a member
-        // could turn that text into a system key.
+        // The checks of a command cover only the text before the `*`, and a member could complete the reserved bytes.
+        // Such a pattern has no hash tag, so it is tried before it is logged. Logged commands must apply as they did.
+        if workspace.context.isTrial, Database.isReserved(key), !Database.isReserved(pattern) {
+            throw ServiceError.reservedKey
+        }
         guard key.count <= Limits.keyBytesMax, Database(of: key) != .system, let row = try workspace.row(of: key) else {
             return nil
         }

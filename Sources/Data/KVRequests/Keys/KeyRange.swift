@@ -48,3 +48,11 @@ extension RequestLimits {
         key.count <= keyBytesMax || (key.count <= Limits.keyBytesMax && Database.name(of: key).count <= keyBytesMax)
     }
 }
+
+extension ServiceError {
+    /// The error for a name in database 0 that would be taken for a key of another database.
+    package static var reservedKey: ServiceError {
+        let text = "a key of database 0 cannot start with the reserved bytes \\xffkv:db:\\xff"
+        return ServiceError(.badRequest, "\(text); rename the key, or use SELECT to reach another database")
+    }
+}

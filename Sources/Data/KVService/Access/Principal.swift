@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 package import KVRequests
 
 /// An authenticated user and its permissions.
@@ -77,15 +77,16 @@ package final class Principal: Sendable {
     /// Whether the user may read and write every key outside `Database.system`.
     package var isUnrestricted: Bool { isAdministrator || grants.first == AccessGrant(.all, prefix: []) }
 
+    /// The databases whose stored keys the user's grants or selectors apply to.
+    package var databases: DatabaseSet { permit?.reachable ?? .all }
+
     /// Whether the user has all of `permissions` for a stored key.
-    ///
-    /// A grant applies in every database.
     ///
     /// - Complexity: O(grants), at most `AccessLimits.grantsMax`.
     package func mayDo(_ permissions: Permissions, with key: UnsafeRawBufferPointer) -> Bool {
         if isAdministrator { return true }
         let database = Database(of: key)
-        guard database != .system else { return false }
+        guard database == .first || databases.contains(database) else { return false }
         let name = database == .first ? key : UnsafeRawBufferPointer(rebasing: Database.name(of: key))
         var missing = permissions
         for grant in grants where !missing.isDisjoint(with: grant.permissions) {
@@ -113,7 +114,9 @@ package final class Principal: Sendable {
     package var readableRanges: [KeyRange] {
         if isAdministrator { return [KeyRange(prefix: [])] }
         let prefixes = readablePrefixes
-        let ranges = Database.selectable.flatMap { database in prefixes.flatMap { database.ranges(ofNames: $0) } }
+        let ranges = Database.selectable.filter(databases.contains).flatMap { database in
+            prefixes.flatMap { database.ranges(ofNames: $0) }
+        }
         return ranges.ordered { $0.start.lexicographicallyPrecedes($1.start) }
     }
 }

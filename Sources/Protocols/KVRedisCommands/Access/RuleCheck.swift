@@ -24,6 +24,11 @@ struct Denial: Equatable, Sendable {
 final class RuleCheck: Sendable {
     static let shared = RuleCheck(commandTable)
 
+    /// kv's clients send these commands, which are allowed unless a rule names them.
+    ///
+    /// They only wrap or prepare other commands, which get their own check.
+    private static let implied: Set = ["kv.session", "kv.storedkeys"]
+
     /// Every command, each followed by its subcommands.
     let catalog: CommandCatalog
     /// The commands, by their index in the table.
@@ -36,9 +41,7 @@ final class RuleCheck: Sendable {
             return CommandCheck(command, number: next)
         }
         let entries = table.described.map {
-            // KV.SESSION is allowed unless a rule names it, because it only wraps other commands, which get their own
-            // check. kv's clients wrap their writes in it.
-            CommandCatalog.Entry($0.name, categories: $0.categories, isImplied: $0.name == "kv.session")
+            CommandCatalog.Entry($0.name, categories: $0.categories, isImplied: Self.implied.contains($0.name))
         }
         let absent = CommandGroup.all.flatMap(\.refused).flatMap(\.names) + unsupportedGroups.flatMap(\.commands)
         catalog = CommandCatalog(entries, absent: absent)
@@ -87,6 +90,13 @@ private final class CommandCheck: Sendable {
             }
             return subcommands[part].denial(of: arguments, in: database, by: permit)
         }
+        if database == .first, permit.selectable != .all,
+            let index = command.reservedKeys(in: arguments).first(where: {
+                !permit.selectable.contains(Database(of: arguments[$0]))
+            })
+        {
+            return denial(.key, of: arguments[index])
+        }
         var first: (reason: DenialLog.Reason, index: Int)?
         for selector in permit.selectors where selector.allows(command: number) {
             if let index = deniedKey(in: arguments, database, by: selector) {
@@ -98,8 +108,11 @@ private final class CommandCheck: Sendable {
             }
         }
         guard let first else { return Denial(reason: .command, object: name) }
-        let object = String(decoding: arguments[first.index].prefix(Self.objectBytesMax), as: UTF8.self)
-        return Denial(reason: first.reason, object: object)
+        return denial(first.reason, of: arguments[first.index])
+    }
+
+    private func denial(_ reason: DenialLog.Reason, of name: UnsafeRawBufferPointer) -> Denial {
+        Denial(reason: reason, object: String(decoding: name.prefix(Self.objectBytesMax), as: UTF8.self))
     }
 
     /// The index of the first key or SORT pattern that the selector does not allow.

@@ -29,6 +29,11 @@ private let entries: [Command] = [
     }.nested { (session, arguments) throws(RESPError) in
         try session.databases.selectTentatively(arguments)
     }.ordered(as: .local),
+    Command("kv.storedkeys", 1, [.fast, .loading], "Lets keys start with the prefix of another database.") {
+        (session, _) throws(RESPError) in
+        session.databases.takeStoredKeys(true)
+        session.destination.replyOK()
+    }.ordered(as: .local),
     Command("quit", -1, [.fast, .loading, .transaction, .open], "Closes the connection.") {
         (session, arguments) throws(RESPError) in
         try ConnectionCommands(session: session).quit(arguments)
@@ -155,6 +160,7 @@ struct ConnectionCommands: CommandHandlers {
         session.isRESP3 = false
         session.consistency = shared.settings.consistency
         session.database = .first
+        session.databases.takeStoredKeys(false)
         session.dispatcher.resumeReplies()
         session.monitoring.stopMonitoring()
         session.memory.setEvictable(true)

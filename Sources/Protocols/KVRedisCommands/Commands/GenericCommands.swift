@@ -407,6 +407,9 @@ struct GenericCommands: CommandHandlers {
         let stored = target.stored(destination.dropFirst(database.prefix.count))
         guard !stored.elementsEqual(source) else { throw .own("ERR source and destination objects are the same") }
         try requireLength(ofKey: stored)
+        if target == .first, database != .first, Database.isReserved(stored) {
+            throw .line(ServiceError.reservedKey.respLine)
+        }
         let failure = stored.withUnsafeBytes { stored -> RESPError? in
             do throws(RESPError) { try rename(source, to: stored, options, .flag) } catch { return error }
             return nil

@@ -19,6 +19,12 @@ struct InProcessCommands: CommandRunner {
         if let reason = series.commands.lazy.compactMap(refusal).first {
             return completion(.failure(ServiceError(.badRequest, "\(reason). No command was run")))
         }
+        guard series.user?.permit?.selectable.contains(series.database) != false else {
+            return completion(.failure(.commandDenied(["select"])))
+        }
+        guard series.database != .first || !series.watched.contains(where: { Database.isReserved($0.name) }) else {
+            return completion(.failure(.reservedKey))
+        }
         let watchedKeysMax = shared.current(\.watchedKeysMax)
         guard series.watched.count <= watchedKeysMax,
             series.watched.allSatisfy({ shared.limits.allows(key: series.database.stored($0.name)) })

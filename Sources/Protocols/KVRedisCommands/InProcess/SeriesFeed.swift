@@ -50,7 +50,7 @@ final class SeriesFeed: @unchecked Sendable {
             step.mayWrite = writes && command?.flags.contains(.readOnly) != true
             steps.append(step)
         }
-        // The `ReadGuard` must know that the client has sent the later steps without seeing any error.
+        // The `WriteGuard` must know that the client has sent the later steps without seeing any error.
         for step in steps { collector.pendingInputBytes += step.input.readableBytes }
     }
 

@@ -13,10 +13,11 @@ final class TentativeSelection: Sendable {
 /// Selects a client's database, and runs handlers in it.
 ///
 /// Handlers know nothing of databases. Outside database 0, their key arguments get the database's prefix before they
-/// run.
+/// run. In database 0, a key that looks like such a stored key is refused, unless the client has sent KV.STOREDKEYS.
 struct Databases: CommandHandlers {
     struct State {
         fileprivate var tentativeSelection: TentativeSelection?
+        fileprivate var takesStoredKeys = false
     }
 
     let session: RedisSession
@@ -49,7 +50,26 @@ struct Databases: CommandHandlers {
     @inline(__always)
     func invoke(_ handler: Command.Handler, _ index: Int, _ arguments: Arguments) throws(RESPError) {
         guard database == .first else { return try invokeWithStoredKeys(handler, index, arguments) }
+        if arguments.mayHaveReservedKey { try requireNoReservedKey(index, arguments) }
         try handler(session, arguments)
+    }
+
+    @inline(never)
+    private func requireNoReservedKey(_ index: Int, _ arguments: Arguments) throws(RESPError) {
+        guard !state.takesStoredKeys || shared.table.entries[index].flags.contains(.script),
+            !shared.table.commands[index].reservedKeys(in: arguments).isEmpty
+        else { return }
+        throw .line(ServiceError.reservedKey.respLine)
+    }
+
+    /// Lets the client name the keys of other databases by their prefixes, or ends that.
+    func takeStoredKeys(_ isOn: Bool) { state.takesStoredKeys = isOn }
+
+    /// Runs the commands of a script, which can never name stored keys.
+    func withoutStoredKeys<Result>(_ body: () -> Result) -> Result {
+        let before = exchange(&state.takesStoredKeys, with: false)
+        defer { state.takesStoredKeys = before }
+        return body()
     }
 
     private func invokeWithStoredKeys(
@@ -88,12 +108,7 @@ struct Databases: CommandHandlers {
     private func storedKeyIndices(_ index: Int, _ arguments: Arguments) -> [Int] {
         let command = shared.table.commands[index]
         // Do not add the database prefix to a script's keys. Each command that the script calls adds the prefix itself.
-        guard !command.flags.contains(.script), var indices = try? command.keyIndices(in: arguments) else { return [] }
-        if command.keys.movable?.keyLayout == .sort {
-            let patterns = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns
-            indices += patterns.map { $0 + 1 }.filter { arguments[$0].contains(UInt8(ascii: "*")) }
-        }
-        return indices.ordered()
+        return command.flags.contains(.script) ? [] : command.keysAndPatterns(in: arguments)
     }
 
     /// Parses a database number.
@@ -143,4 +158,28 @@ struct Databases: CommandHandlers {
         session.database = chosen
         info.names.withLock { $0.database = chosen.number }
     }
+}
+
+extension Command {
+    /// The sorted positions of the keys, and of the SORT patterns that name keys; empty if the command is malformed.
+    fileprivate func keysAndPatterns(in arguments: Arguments) -> [Int] {
+        guard var indices = try? keyIndices(in: arguments) else { return [] }
+        if keys.movable?.keyLayout == .sort {
+            let patterns = SortKeys(count: arguments.count - 1) { arguments[$0 + 1] }.patterns
+            indices += patterns.map { $0 + 1 }.filter { arguments[$0].contains(UInt8(ascii: "*")) }
+        }
+        return indices.ordered()
+    }
+
+    /// The positions of the keys and patterns that start with the reserved bytes.
+    @inline(__always)
+    func reservedKeys(in arguments: Arguments) -> [Int] {
+        arguments.mayHaveReservedKey ? keysAndPatterns(in: arguments).filter { Database.isReserved(arguments[$0]) } : []
+    }
+}
+
+extension Arguments {
+    /// Whether any argument starts with the reserved bytes; this is much cheaper than finding the keys.
+    @inline(__always)
+    var mayHaveReservedKey: Bool { (1..<count).contains { Database.isReserved(self[$0]) } }
 }

@@ -276,7 +276,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         let (shared, name) = (session.shared, arguments.ranges[0])
         let rest = UnsafeRawBufferPointer(rebasing: encoded[(name.offset + name.count)...])
         guard named.keyLayout == .first, session.database == .first, rest.count <= shared.settings.argumentBytesMax,
-            shared.limits.allows(key: arguments[1])
+            shared.limits.allows(key: arguments[1]), !Database.isReserved(arguments[1])
         else { return nil }
         let command = named.variant(count: arguments.count - 1) { arguments[$0 + 1] }
         return CollectionCall(

@@ -24,7 +24,7 @@ struct ImportScope {
     func place(of name: [UInt8], in number: UInt64) -> Place {
         guard isAskedFor(number) else { return .ignored }
         guard let database = Database(number) else { return .leftOut(reason: LeftOut.reason(number)) }
-        guard database != .first || !name.starts(with: Database.reserved) else {
+        guard database != .first || !Database.isReserved(name) else {
             return .leftOut(reason: LeftOut.reservedName)
         }
         return .stored(database.stored(name))

@@ -255,7 +255,7 @@ private enum Script {
     static let words: [(prefix: String, answer: String)] = [
         ("GET greeting", "$5\r\nhello\r\n"), ("GET denied", "-NOPERM user 'app' may not read that key\r\n"),
         ("GET", "$-1\r\n"), ("SET lost", ""), ("SET", "+OK\r\n"), ("DEL nothing", ":0\r\n"), ("DEL", ":1\r\n"),
-        ("PING", "+PONG\r\n"), ("SELECT", "+OK\r\n"), ("SCAN", "*2\r\n$1\r\n0\r\n*0\r\n"),
+        ("PING", "+PONG\r\n"), ("KV.STOREDKEYS", "+OK\r\n"), ("SELECT", "+OK\r\n"), ("SCAN", "*2\r\n$1\r\n0\r\n*0\r\n"),
         ("INCRBY visits", ":42\r\n"), ("INCRBY", "-ERR value is not an integer or out of range\r\n"),
     ]
 

@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVFakeService
 import KVRequests
 import KVService
@@ -58,6 +59,14 @@ import Testing
         #expect(try harness.send(announceLongValue(after: start), on: client.channel).hasPrefix("-NOPERM "))
         #expect(try harness.send([UInt8](repeating: 0x61, count: 600_000), on: client.channel) == "")
         #expect(harness.service.uploadCount == 0)
+    }
+
+    @Test(arguments: [("-select", "-NOPERM"), ("+select", "+OK")])
+    func `stored keys of other databases need the right to select`(rule: String, expected: String) throws {
+        let client = try user("~* +@read +@write \(rule)")
+        try #require(try client.ask("KV.STOREDKEYS") == "+OK")
+        let key = try #require(Database(1)).stored("k".utf8)
+        #expect(try harness.send(encode(["SET", "%", "v"], with: key), on: client.channel).hasPrefix(expected))
     }
 
     @Test func `the last rule that covers a command decides`() throws {

@@ -89,3 +89,9 @@ func encode(_ arguments: [String]) -> [UInt8] {
 func encode(line: String) -> [UInt8] {
     encode(line.split(separator: " ").map(String.init))
 }
+
+/// A command in which each word `%` stands for a binary key.
+func encode(_ arguments: [String], with key: [UInt8]) -> [UInt8] {
+    let words = arguments.map { $0 == "%" ? key : Array($0.utf8) }
+    return Array("*\(words.count)\r\n".utf8) + words.flatMap { Array("$\($0.count)\r\n".utf8) + $0 + [13, 10] }
+}

@@ -1,4 +1,4 @@
-import KVBase
+package import KVBase
 
 /// A user's selectors, compiled for checking commands and requests.
 package final class Permit: Sendable {
@@ -51,17 +51,30 @@ package final class Permit: Sendable {
     private let catalog: CommandCatalog
     /// This permit with read and write permission for all its key patterns; nil if this permit is itself widened.
     let widened: Permit?
+    /// The databases that the user may choose: all if it may run SELECT, and otherwise only database 0.
+    package let selectable: DatabaseSet
+    /// The databases whose stored keys are allowed.
+    ///
+    /// Only a `part` is restricted. A Redis command is checked by its rules, and MOVE or COPY can leave its database.
+    let reachable: DatabaseSet
 
     convenience init(_ sources: [ACLSelector], _ catalog: CommandCatalog) {
         let selectors = sources.map { Selector($0, catalog) }
         let wide = selectors.map { Selector($0, keys: $0.keys.map { (.all, $0.pattern) }) }
-        self.init(selectors: selectors, catalog, widened: Permit(selectors: wide, catalog, widened: nil))
+        let maySelect = catalog.number(of: "select").map { number in selectors.contains { $0.allows(command: number) } }
+        let selectable = maySelect == false ? DatabaseSet(.first) : .all
+        self.init(selectors, catalog, selectable: selectable, widened: Permit(wide, catalog, selectable: selectable))
     }
 
-    private init(selectors: [Selector], _ catalog: CommandCatalog, widened: Permit?) {
-        self.selectors = selectors
-        self.catalog = catalog
-        self.widened = widened
+    private init(
+        _ selectors: [Selector],
+        _ catalog: CommandCatalog,
+        selectable: DatabaseSet,
+        reachable: DatabaseSet = .all,
+        widened: Permit? = nil
+    ) {
+        (self.selectors, self.catalog, self.widened) = (selectors, catalog, widened)
+        (self.selectable, self.reachable) = (selectable, reachable)
     }
 
     /// The selectors that allow all of the named commands; nil if there is none.
@@ -70,13 +83,14 @@ package final class Permit: Sendable {
             names.allSatisfy { catalog.number(of: $0).map(selector.allows(command:)) ?? false }
         }
         guard !part.isEmpty else { return nil }
-        return part.count == selectors.count ? self : Permit(selectors: part, catalog, widened: nil)
+        guard part.count < selectors.count || reachable != selectable else { return self }
+        return Permit(part, catalog, selectable: selectable, reachable: selectable)
     }
 
     /// This permit with only the key patterns whose literal prefix passes a test.
     func keepingKeys(where isKept: (_ prefix: [UInt8]) -> Bool) -> Permit {
         let kept = selectors.map { Selector($0, keys: $0.keys.filter { isKept($0.pattern.prefix) }) }
-        return Permit(selectors: kept, catalog, widened: nil)
+        return Permit(kept, catalog, selectable: selectable, reachable: reachable)
     }
 
     func allowsSomeKey(_ permissions: Permissions, under prefix: [UInt8]) -> Bool {
