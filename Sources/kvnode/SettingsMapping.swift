@@ -156,6 +156,7 @@ extension NodeConfiguration {
         settings.slowNanoseconds = logging.slowRequest.wholeNanoseconds
         settings.commandTimeout = respLimits.commandTimeout
         settings.writeTimeout = respLimits.writeTimeout
+        settings.requestTimeout = request.timeout
         settings.connectionsMax = limits.connections
         settings.requestsInFlightMax = limits.pipeline
         settings.watchedKeysMax = limits.watchedKeys

@@ -54,6 +54,11 @@ extension Metric {
         .counter,
         help: "Pipelined reads that ran again, because an earlier read of their connection ran late."
     )
+    package static let closedConnectionWaitsTotal = Metric(
+        "kv_closed_connection_waits_total",
+        .counter,
+        help: "Times that a Redis connection waited for the unfinished writes of a closed connection."
+    )
     package static let openAnswers = Metric(
         "kv_open_answers",
         .gauge,

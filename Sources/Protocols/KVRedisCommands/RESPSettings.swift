@@ -69,6 +69,8 @@ package struct RESPSettings: Sendable {
     package var commandTimeout: Duration = .seconds(60)
     /// How long a client may leave replies unread.
     package var writeTimeout: Duration = .seconds(60)
+    /// How long a command waits for the writes of a closed connection.
+    package var requestTimeout: Duration = .seconds(5)
     /// How long an inline command may be.
     package var inlineBytesMax = 64 * 1024
     /// Reading from a client pauses while this many of its requests are unanswered.

@@ -101,7 +101,8 @@ package final class RESPShared: Sendable {
     let inputOverflows: Counter
     /// Connections that were closed in the middle of a long reply.
     let brokenReplies: Counter
-    let writesBehindFailedReads: Counter
+    let stoppedWrites: (behindRead: Counter, behindWrite: Counter)
+    let departureWaits: Counter
     let sequences: (complete: Counter, stopped: Counter, failed: Counter, commands: Counter)
     /// Connections that were closed so that their clients ask a sentinel for another node.
     package let dismissals: Counter
@@ -192,7 +193,11 @@ package final class RESPShared: Sendable {
         outputOverflows = registry.counter(.rejectedTotal, transport, "output_bound")
         inputOverflows = registry.counter(.rejectedTotal, transport, "input_bound")
         brokenReplies = registry.counter(.rejectedTotal, transport, "broken_reply")
-        writesBehindFailedReads = registry.counter(.rejectedTotal, transport, "failed_read")
+        stoppedWrites = (
+            registry.counter(.rejectedTotal, transport, "failed_read"),
+            registry.counter(.rejectedTotal, transport, "failed_write")
+        )
+        departureWaits = registry.counter(.closedConnectionWaitsTotal)
         sequences = (
             registry.counter(.sequencesTotal, transport, "complete"),
             registry.counter(.sequencesTotal, transport, "stopped"),

@@ -150,6 +150,11 @@ package final class FakeService: KeyValueService {
         state.withLock { $0.isHolding = true }
     }
 
+    /// Answers further requests immediately, and keeps the replies that are held.
+    package func serveWithoutHolding() {
+        state.withLock { $0.isHolding = false }
+    }
+
     package var heldCount: Int { state.withLock { $0.held.count } }
 
     /// The interests of the clients whose replies are held.

@@ -18,6 +18,9 @@ package final class ProxyServer: @unchecked Sendable {
     private let writes: ForwardedWrites
 
     private var repliesReady: [IncomingProxy] = []
+    private var refusals: [NodeID: UnreadRefusals] = [:]
+    /// The peers that need a probe, but whose refusals still wait behind large replies.
+    private var unprobed: Set<NodeID> = []
 
     init(_ core: NodeCore, _ memory: MemoryGate?, _ parking: RequestParking, _ router: Router, _ cursors: ScanCursors) {
         self.core = core
@@ -59,6 +62,8 @@ package final class ProxyServer: @unchecked Sendable {
             core.turnEnd.ask()
             return
         }
+        let unread = refusals[node] ?? addRefusals(of: node)
+        (proxy.refusals, proxy.firstArrival) = ((unread, unread.oldest), router.takeArrivals(batch.items.count))
         // Check again for transactions that span shards: the sender may not know yet that there are several data
         // groups.
         if let undivided = router.withoutDivided(batch, to: proxy) { batch = undivided }
@@ -87,6 +92,7 @@ package final class ProxyServer: @unchecked Sendable {
     package func peerDisconnected(_ node: NodeID) {
         assert(core.home.isCurrentOrIdle)
         writes.forget(node)
+        refusals[node] = nil
         core.host.answers.peerDisconnected(node)
     }
 
@@ -124,6 +130,27 @@ package final class ProxyServer: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         let ready = repliesReady
         repliesReady.removeAll(keepingCapacity: true)
-        for proxy in ready { proxy.sendReplies() }
+        for proxy in ready {
+            proxy.sendReplies()
+            if proxy.refusals?.all.current.isEmpty == false { unprobed.insert(proxy.from) }
+        }
+        if !unprobed.isEmpty { probe() }
+    }
+
+    private func addRefusals(of node: NodeID) -> UnreadRefusals {
+        let unread = UnreadRefusals()
+        refusals[node] = unread
+        return unread
+    }
+
+    /// Sends a probe behind the refusals that have left.
+    @inline(never)
+    private func probe() {
+        for node in unprobed.ordered() where memory?.forwarded.hasUnsent(for: node) != true {
+            unprobed.remove(node)
+            guard let sink = refusals[node]?.endTurn() else { continue }
+            cursors.ask(node, forCursor: ScanCursors.probeCursor, sink: sink)
+        }
+        router.sendForwarded()
     }
 }

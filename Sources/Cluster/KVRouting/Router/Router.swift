@@ -180,6 +180,10 @@ package final class Router: @unchecked Sendable {
             group?.resume(request, origin: origin, after: barrier)
             return route
         }
+        if case .forward = route, let error = proxies.stop(item, from: origin) {
+            origin.fail(error)
+            return route
+        }
         switch route {
         case .submit: if let group { submit(request, origin: origin, asLeaderOf: group) }
         case .readAtFollower:

@@ -175,3 +175,20 @@ extension SortKeys {
         return tag.first != UInt8(ascii: "}") && tag.contains(UInt8(ascii: "}")) && Slot(key: prefix) == slot
     }
 }
+
+// These look at an encoded request on collections without decoding its arguments.
+extension ByteReader {
+    /// Reads from the request's start through its command.
+    @inline(__always)
+    mutating func readCollectionCommand() -> CollectionCommand? {
+        guard (try? readBytes(RequestHeader.byteCount)) != nil, (try? readLengthPrefixed()) != nil else { return nil }
+        return (try? readByte()).flatMap(CollectionCommand.init(rawValue:))
+    }
+
+    /// Continues after `readCollectionCommand`.
+    mutating func hasArgumentAfterKey() -> Bool {
+        // Skip the three header fields and the key argument.
+        _ = try? (readByte(), readVarint(), readVarint(), readLengthPrefixed())
+        return !isAtEnd
+    }
+}

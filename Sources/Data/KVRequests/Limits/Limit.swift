@@ -128,7 +128,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case sequencedRun
     /// A sequence stops once its replies have this size; a single reply may have a quarter of it.
     case sequenceReplyBytes
-    /// The keys of pending reads that later writes are compared with; more than this count as all keys.
+    /// The keys of one batch that later writes are compared with; more than this count as all keys.
     case guardedKeys
 
     @inline(__always)

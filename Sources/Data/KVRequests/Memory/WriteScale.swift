@@ -56,16 +56,11 @@ package struct WriteScale {
     /// Returns nil if the command uses one element, so that the answer depends on the length of the elements.
     private static func mayWeigh(collectionWrite bytes: UnsafeRawBufferPointer) -> Bool? {
         var reader = ByteReader(bytes)
-        guard (try? reader.readBytes(4)) != nil, (try? reader.readLengthPrefixed()) != nil,
-            let command = (try? reader.readByte()).flatMap(CollectionCommand.init(rawValue:))
-        else { return false }
+        guard let command = reader.readCollectionCommand() else { return false }
         switch command.reach {
         case .nothing: return command.changesBitmap
         case .one: return nil
-        case .countAfterKey:
-            // Skip the three header fields and the key argument.
-            _ = try? (reader.readByte(), reader.readVarint(), reader.readVarint(), reader.readLengthPrefixed())
-            return reader.isAtEnd ? nil : true
+        case .countAfterKey: return reader.hasArgumentAfterKey() ? true : nil
         default: return true
         }
     }

@@ -112,6 +112,14 @@ package protocol ReplySink: AnyObject, Sendable {
     /// If two connections get the same number, one may wait for the other needlessly.
     func connection(of tag: UInt64) -> UInt32?
 
+    /// Whether `stop(write:)` can return an error; this is cheap, and usually false.
+    var mayStopWrites: Bool { get }
+
+    /// Returns the error for a write that an earlier failure has stopped; nil if the write may run.
+    ///
+    /// The home scheduler asks before it proposes or forwards a write. Of joined writes, it asks only about the first.
+    func stop(write tag: UInt64) -> ServiceError?
+
     /// A number, not 0, for the pipeline of a read; nil if the read may overtake those that wait for a lock.
     ///
     /// It only saves repeated reads. If two pipelines get the same number, one may wait for the other needlessly.
@@ -136,6 +144,8 @@ extension ReplySink {
     }
     package var keepsReadsInOrder: Bool { false }
     package func connection(of tag: UInt64) -> UInt32? { nil }
+    package var mayStopWrites: Bool { false }
+    package func stop(write tag: UInt64) -> ServiceError? { nil }
     package func pipelineNumber(of tag: UInt64) -> UInt32? { nil }
     package func interest(in tag: UInt64) -> ReadInterest? { nil }
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { .ready }

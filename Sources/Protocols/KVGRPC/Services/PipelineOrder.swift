@@ -86,9 +86,7 @@ struct PipelineOrder {
     /// Returns nil if the read has failed because of its own arguments, or if the write would fail in the same way.
     private static func refusal(behind failure: GRPCFailure) -> ServiceError? {
         let error = ServiceError(ServiceError.Code(rawValue: failure.reason.lowercased()), failure.message)
-        guard !error.isCommandsOwn, error.code != .notLeader, error.code != .unauthenticated,
-            failure.code != .failedPrecondition
-        else { return nil }
+        guard error.stopsLaterWrites(), failure.code != .failedPrecondition else { return nil }
         return ServiceError(
             failure.isRetryable ? .unavailable : .conflict,
             "the write was not run, because an earlier read of this pipeline failed;"

@@ -135,6 +135,7 @@ struct SessionCommands: CommandHandlers {
         let capture = Capture()
         capture.isSingle = true
         session.destination.run(index, inner, capture)
+        if let refusal = capture.refusal, batch.items.count == first { throw refusal }
         guard let part = capture.parts.first, part.requests > 0 else {
             return reply(.failed) { output, _ in
                 if let answer = capture.parts.first?.answer { output.writeImmutableBuffer(answer) }

@@ -21,13 +21,18 @@ struct CommandGate: SessionPart {
         """.split(whereSeparator: \.isWhitespace).map(String.init)
     )
 
-    /// Checks whether a busy script, CLIENT PAUSE or `min-replicas-to-write` keeps a command from running.
+    /// Checks whether a busy script, CLIENT PAUSE, a closed connection or `min-replicas-to-write` holds up a command.
     ///
     /// - Returns: true if the command was refused, false if it must wait, and nil if it may run.
     @inline(never)
     func restrain(_ index: Int, _ arguments: Arguments) -> Bool? {
         if isRefusedAsBusy(index, arguments) { return true }
         if shared.oversight.pause.isOn, isHeldByPause(index, arguments) { return false }
+        if shared.oversight.restraints.contains(.departures),
+            let isRefused = session.succession.restrain(index, arguments)
+        {
+            return isRefused
+        }
         guard lacksReplicas, isPlainWrite(index) else { return nil }
         session.dispatcher.reject(index, ReplicaMinimum.refusal.text)
         return true

@@ -4,6 +4,7 @@ final class Oversight: Sendable {
     let pause: ClientPause
     let busy: BusyScripts
     let replicas: ReplicaMinimum
+    let departures: Departures
     let monitors = Monitors()
     let denials = DenialLog()
     let dataLimit = DataLimit()
@@ -15,5 +16,6 @@ final class Oversight: Sendable {
         pause = ClientPause(restraints)
         busy = BusyScripts(restraints)
         replicas = ReplicaMinimum(restraints)
+        departures = Departures(restraints)
     }
 }

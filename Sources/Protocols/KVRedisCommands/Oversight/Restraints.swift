@@ -8,6 +8,7 @@ final class Restraints: Sendable {
         case pause = 1
         case busyScript = 2
         case fewReplicas = 4
+        case departures = 8
     }
 
     private let bits = Atomic<UInt8>(0)

@@ -68,7 +68,10 @@ final class CollectionRestore: SessionPart, @unchecked Sendable {
         guard !session.isClosed || session.hasClientLeft else { return removeTemporaryKeys() }
         let now = shared.settings.now()
         let part: DumpPayload
-        do { part = try nextPart(now: now) } catch { return end(withError: error.text) }
+        do { part = try nextPart(now: now) } catch {
+            if error.isKVsOwn { session.writeGuard.noteFailure(of: sequence, WriteGuard.limit) }
+            return end(withError: error.text)
+        }
         do { try chargeMemory() } catch { return fail(error) }
         if payload == nil, expiring.isEmpty {
             send(staged.finish(with: part, expiry: expiry), isLast: true)
@@ -159,6 +162,7 @@ final class CollectionRestore: SessionPart, @unchecked Sendable {
 
     private func fail(_ error: ServiceError) {
         shared.reject(error)
+        session.writeGuard.noteFailure(of: sequence, error)
         if error.code == .permissionDenied, !session.isClosed {
             session.auditor.noteDenial(.key, of: Int(session.replies[sequence].command))
         }

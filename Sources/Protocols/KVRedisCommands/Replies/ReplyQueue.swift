@@ -57,6 +57,12 @@ struct ReplyQueue: SessionPart {
 
     func changesNothing(_ sequence: UInt64) -> Bool { state.pending.changesNothing(sequence) }
 
+    /// Whether an unanswered command may change keys.
+    func mayWrite(_ sequence: UInt64) -> Bool {
+        let (index, entries) = (Int(state.pending[sequence].command), session.table.entries)
+        return index < entries.count && entries[index].flags.contains(.write) && !changesNothing(sequence)
+    }
+
     /// The sequence number of the first unanswered command that has any effect apart from its reply, or else `tail`.
     var endOfPlainReads: UInt64 {
         (head..<tail).first { !state.pending[$0].isDone && !session.table.onlyReplies(Int(state.pending[$0].command)) }
@@ -163,7 +169,10 @@ struct ReplyQueue: SessionPart {
 
     /// Like `finish`, with a service error as the reply.
     func fail(_ sequence: UInt64, _ error: ServiceError) {
-        finish(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+        session.onLoop {
+            session.writeGuard.noteFailure(of: sequence, error)
+            finishHere(sequence, .failed) { output, _ in output.writeError(error.respLine) }
+        }
     }
 
     /// The value of a successful result; for an error, this fails the command and returns nil.
@@ -181,6 +190,7 @@ struct ReplyQueue: SessionPart {
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if reply.outcome == .failed, let error = reply.error { session.ledger.noteFailure(of: tag >> 20, error) }
         if loop.isCurrent { receive(tag, reply) } else { loop.post(reply, tag, to: session) }
     }
 
@@ -227,6 +237,7 @@ struct ReplyQueue: SessionPart {
     @inline(never)
     private func rewordsFailure(_ tag: UInt64, _ reply: borrowing Reply) -> Bool {
         let (error, sequence) = (reply.error, tag >> 20)
+        session.writeGuard.takeOver(failureOf: sequence)
         if error == .repliesTooMuch, opensDump(sequence, firstPage: nil) {
             session.pipeline.countAnswered(.read)
             return true
@@ -237,8 +248,8 @@ struct ReplyQueue: SessionPart {
             receive(tag, .failed(reworded))
             return true
         }
-        shared.reject(error)
-        if let error, state.pending.changesNothing(sequence) { session.readGuard.noteFailure(of: sequence, error) }
+        if error?.isOfStoppedWrite != true { shared.reject(error) }
+        if let error { session.writeGuard.noteFailure(of: sequence, error) }
         if error?.code == .unknownOutcome { DepartedClient.stopAtUnknownOutcome(session) }
         if error?.code == .overloaded, session.pipeline.sendsMuch { session.reader.rest() }
         if session.subscriber.isListening { session.tracking.distrustOwnWrites() }
@@ -260,7 +271,7 @@ struct ReplyQueue: SessionPart {
         }
         if slot.shape.isWhole { return finish(sequence, slot, aggregate, reply) }
         aggregate.take(part: Int(tag & 0xfffff), reply, bytesMax: shared.settings.outputBytesMax)
-        if slot.shape == .values, aggregate.isTooLong { session.readGuard.noteFailure(of: sequence, .repliesTooMuch) }
+        if slot.shape == .values, aggregate.isTooLong { session.writeGuard.noteFailure(of: sequence, .repliesTooMuch) }
         if slot.shape == .values, sendsValuesEarly(aggregate, sequence, slot) { return }
         guard aggregate.remaining == 0 else { return }
         if slot.shape == .watched { session.transaction.noteVersions(aggregate) }
@@ -280,7 +291,7 @@ struct ReplyQueue: SessionPart {
         let outcome = reply.operationOutcome
         if outcome == .ok, let capture = aggregate.capture, capture.changesNothing {
             try? ReplyFormat.decode(reply.value ?? .empty) { _, read in
-                if let error = read.error { session.readGuard.noteFailure(of: sequence, error) }
+                if let error = read.error { session.writeGuard.noteFailure(of: sequence, error) }
             }
         }
         emit(sequence, slot, outcome) { output in
@@ -402,7 +413,7 @@ struct ReplyQueue: SessionPart {
         guard !hasBegun || !isAwaited else { return abandonReply(because: error.message) }
         // The key has changed, so another read can succeed.
         let error = error.code == .conflict ? ServiceError(.timeout, error.message) : error
-        session.readGuard.noteFailure(of: sequence, error)
+        session.writeGuard.noteFailure(of: sequence, error)
         endLongReply(sequence, .failed) { $0.writeError(error.respLine) }
     }
 

@@ -143,7 +143,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     }
 
     private func failAtLimit(_ line: String) {
-        if order.isReadOnly { session.readGuard.noteFailure(of: sequence, ServiceError(.tooLarge, line)) }
+        session.writeGuard.noteFailure(of: sequence, WriteGuard.limit)
         fail(line)
     }
 
@@ -169,7 +169,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     private func moveOrFail(after error: ServiceError, changesNothing: Bool) {
         if let move = placement.move(after: error) { return moveToLeader(move) }
         let shown = session.replies.moved(error) ?? (changesNothing ? error.withoutEffect : error)
-        if order.isReadOnly { session.readGuard.noteFailure(of: sequence, shown) }
+        session.writeGuard.noteFailure(of: sequence, shown)
         fail(shown.respLine)
     }
 
@@ -222,7 +222,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
                 known,
                 session.shared.scriptSettings.brief
             )
-            conclude(host.run(engine, seed: seed), of: host, on: known)
+            conclude(session.databases.withoutStoredKeys { host.run(engine, seed: seed) }, of: host, on: known)
         }
     }
 
@@ -386,7 +386,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         do throws(RESPError) {
             try encode(for: key, withSource: hasSource, answerBytesMax: offer, into: &batch)
         } catch {
-            return fail(error.text)
+            return error.isKVsOwn ? failAtLimit(error.text) : fail(error.text)
         }
         if session.scripts.needsCoordinator(order, routedBy: attempt.slot) { batch.coordinateLast() }
         if watch == nil { _ = beginWatch() }

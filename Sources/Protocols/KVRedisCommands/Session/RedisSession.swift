@@ -42,6 +42,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     let table: CommandTable
     let control: AccessControl?
     let usage: ClientUsage
+    let ledger = RequestLedger()
 
     var isRESP3 = false
     var consistency: Consistency
@@ -77,7 +78,8 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     let repliesState: ReplyQueue.State
     var readAheadState = ReadAhead.State()
     var sequencerState = Sequencer.State()
-    var readGuardState = ReadGuard.State()
+    var writeGuardState = WriteGuard.State()
+    var successionState = Succession.State()
     var trimRetryState = TrimRetry.State()
     var dispatcherState = Dispatcher.State()
     var uploadsState = Uploads.State()
@@ -174,12 +176,17 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
         eventLoop.assertInEventLoop()
         reader.noteEndOfInput()
         blocking.interrupt(Blocking.inputEndedLine)
+        succession.depart()
         markDirty()
     }
 
     // MARK: Output
 
     package func complete(_ tag: UInt64, _ reply: borrowing Reply) { replies.complete(tag, reply) }
+
+    package var mayStopWrites: Bool { ledger.mayStopWrites }
+
+    package func stop(write tag: UInt64) -> ServiceError? { ledger.stop(write: tag >> 20) }
 
     package var keepsReadsInOrder: Bool { true }
 
@@ -204,7 +211,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     /// Continues the work that waited for the transport to become writable.
     package func resumeOutput() {
         eventLoop.assertInEventLoop()
-        if reader.isPaused || replies.hasWaitingParts || readGuard.isActive || sequencer.isActive { markDirty() }
+        if reader.isPaused || replies.hasWaitingParts || writeGuard.isActive || sequencer.isActive { markDirty() }
     }
 
     /// Schedules `turnEnded` for the end of the event loop's turn.
@@ -232,7 +239,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
             tracking.redirectInvalidations()
             pushes.releasePushes()
         }
-        if readGuard.isActive { readGuard.review() }
+        if writeGuard.isActive { writeGuard.review() }
         replies.flushTurn()
         if uploads.areHeld { uploads.releaseAnswered() }
         pipeline.startLoneCommand()
@@ -240,8 +247,9 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
             if pipeline.mayResume { reader.resume() }
             if reader.isPaused { readAheadIfWanted() }
         }
-        if sequencer.isActive { sequencer.advance() }
+        if sequencer.isActive { sequencer.advance() } else { sequencer.forgetLast() }
         if isClosed { return }
+        if succession.hasDeparted { succession.noteProgress() }
         pipeline.shrinkIfIdle()
         if trimRetry.hasCopy, replies.isEmpty { trimRetry.forget() }
         guard isClosing || (reader.inputHasEnded && !reader.isPaused) else { return }
@@ -373,6 +381,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
         reader.discardInput()
         pipeline.discardRequests()
         sequencer.discard()
+        succession.end()
         blocking.interrupt(nil)
         replies.discardReplies()
         transaction.reset()

@@ -30,7 +30,8 @@ extension RedisSession {
     var uploads: Uploads { Uploads(session: self) }
     var pipeline: Pipeline { Pipeline(session: self) }
     var sequencer: Sequencer { Sequencer(session: self) }
-    var readGuard: ReadGuard { ReadGuard(session: self) }
+    var writeGuard: WriteGuard { WriteGuard(session: self) }
+    var succession: Succession { Succession(session: self) }
     var trimRetry: TrimRetry { TrimRetry(session: self) }
     var destination: Destination { Destination(session: self) }
     var replies: ReplyQueue { ReplyQueue(session: self) }

@@ -24,6 +24,8 @@ struct CommandQueue {
     private(set) var byteCount = 0
     /// Whether a command was refused on arrival, which makes EXEC fail.
     var isRefused = false
+    /// The keys of the commands that kv has refused for reasons of its own; nil if there are no such commands.
+    var refusedByLimit: CommandReach?
     /// Checks that the transaction's keys all belong to one group; nil if no such check applies.
     var group: TransactionGroup?
     /// Whether all queued commands are read-only.

@@ -35,6 +35,14 @@ struct Transaction: CommandHandlers {
     /// Makes the next EXEC fail, if a transaction is open.
     func markRefused() { state.queue?.isRefused = true }
 
+    /// Like `markRefused`, for a command that Redis would have queued.
+    func markRefused(byLimitOn reach: CommandReach) {
+        markRefused()
+        // A refused transaction can be of any length, so the keys of a second such command are not kept.
+        let all = state.queue?.refusedByLimit == nil ? reach : .all
+        state.queue?.refusedByLimit = all
+    }
+
     /// Drops the queued commands and the watched keys.
     func reset() {
         state = State()
@@ -105,6 +113,7 @@ struct Transaction: CommandHandlers {
         let (watched, ahead) = (state.watch, state.translation)
         reset()
         guard !queue.isRefused else {
+            if queue.refusedByLimit != nil { noteRefusal(of: queue) }
             throw .line("EXECABORT Transaction discarded because of previous errors.")
         }
         try session.authorization.recheck(queue)
@@ -113,6 +122,25 @@ struct Transaction: CommandHandlers {
         {
             throw .discarding(becauseOf: ReplicaMinimum.refusal.text)
         }
+        do { try submit(queue, watching: watched, ahead, in: stamp, home: home) } catch {
+            if error.isKVsOwn { noteRefusal(of: queue) }
+            throw error
+        }
+    }
+
+    private func noteRefusal(of queue: CommandQueue) {
+        var reach = CommandReach(queue, shared.table)
+        reach.add(queue.refusedByLimit ?? CommandReach())
+        session.writeGuard.noteRefusal(reach, isRead: queue.onlyReads && queue.refusedByLimit == nil)
+    }
+
+    private func submit(
+        _ queue: CommandQueue,
+        watching watched: WatchedKeys,
+        _ ahead: SlicedExec?,
+        in stamp: SessionStamp?,
+        home: SessionHome?
+    ) throws(RESPError) {
         if let survey = queue.commands.first, isSurvey(survey.index) {
             guard stamp == nil else { throw .line("EXECABORT a session cannot hold this command; send it on its own") }
             return runSurveys(queue)
@@ -129,7 +157,6 @@ struct Transaction: CommandHandlers {
         }
         if let refusal = capture.refusal {
             if batch.items.count > first { batch.removeItems(from: first) }
-            session.readGuard.noteRefusal(of: queue)
             throw .discarding(becauseOf: refusal.text)
         }
         defer { batch.redirects = shared.settings.isRedirecting }
@@ -179,27 +206,9 @@ struct Transaction: CommandHandlers {
         let command = shared.table.commands[index]
         session.dispatcher.attribute(to: index)
         guard command.accepts(argumentCount: arguments.count) else { return session.dispatcher.refuseArity(of: index) }
-        if let refusal = refusalAmongSurveys(index) {
-            markRefused()
+        if let refusal = refusalToQueue(index, entry, arguments) {
+            markRefused(byLimitOn: CommandReach(index, arguments, queue: nil, shared.table))
             return session.destination.replyError(refusal)
-        }
-        guard !entry.flags.contains(.alone) || isSurvey(index) else {
-            markRefused()
-            return session.destination.replyError("ERR '\(command.name)' is not supported in a transaction")
-        }
-        if state.queue?.group != nil {
-            for key in (try? command.keyIndices(in: arguments)) ?? [] {
-                if let refusal = state.queue?.group?.admit(arguments[key]) {
-                    return session.dispatcher.reject(index, refusal.respLine)
-                }
-            }
-        }
-        let bytes = (state.queue?.byteCount ?? 0) + CommandQueue.size(arguments)
-        guard bytes <= shared.settings.queuedBytesMax.withRoomForElement else {
-            markRefused()
-            return session.destination.replyError(
-                RESPError.overAtomicBytes("the transaction", shared.settings.queuedBytesMax).text
-            )
         }
         state.queue?.append(
             index,
@@ -215,6 +224,24 @@ struct Transaction: CommandHandlers {
             return
         }
         reply { output, _ in output.writeSimple("QUEUED") }
+    }
+
+    /// The error for a command that kv cannot add to the transaction, although Redis could.
+    private func refusalToQueue(_ index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> String? {
+        if let refusal = refusalAmongSurveys(index) { return refusal }
+        guard !entry.flags.contains(.alone) || isSurvey(index) else {
+            return "ERR '\(shared.table.commands[index].name)' is not supported in a transaction"
+        }
+        if state.queue?.group != nil {
+            for key in (try? shared.table.commands[index].keyIndices(in: arguments)) ?? [] {
+                guard let refusal = state.queue?.group?.admit(arguments[key]) else { continue }
+                shared.oversight.extraCalls.noteRejection(of: index)
+                return refusal.respLine
+            }
+        }
+        let bytes = (state.queue?.byteCount ?? 0) + CommandQueue.size(arguments)
+        guard bytes > shared.settings.queuedBytesMax.withRoomForElement else { return nil }
+        return RESPError.overAtomicBytes("the transaction", shared.settings.queuedBytesMax).text
     }
 
     // MARK: Surveys

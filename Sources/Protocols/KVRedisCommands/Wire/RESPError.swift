@@ -25,6 +25,9 @@ enum RESPError: Error, Equatable, Sendable {
         }
     }
 
+    /// Whether Redis would have run the command; it has `maxmemory` and `min-replicas-to-write` too.
+    var isKVsOwn: Bool { !isCommandsOwn && !text.hasPrefix("OOM ") && !text.hasPrefix("NOREPLICAS ") }
+
     /// The error of an EXEC that has no effect, because one of its commands got the error `line`.
     static func discarding(becauseOf line: String) -> RESPError {
         .line("EXECABORT Transaction discarded because of: \(line.trimmingPrefix("ERR "))")

@@ -22,6 +22,23 @@ extension EndToEnd {
             }
         }
 
+        @Test func `stops the later writes to its keys, as a lone command does`() throws {
+            try TestCluster.run(nodes: 1, settings: ["limits.atomic_bytes=1MiB"]) { cluster in
+                let client = try RESPConnection(port: cluster.node(1).resp, within: 60)
+                for _ in 0..<4 { try client.run("RPUSH old " + String(repeating: "x", count: 700_000)) }
+                try client.run("SET number 1")
+                for (refused, key) in [
+                    ("COPY old new", "old"), ("MULTI; COPY old new; EXEC", "old"),
+                    ("INCRBYFLOAT number 1e30", "number"),
+                ] {
+                    let replies = try client.pipeline("\(refused); DEL \(key); SET other 1; EXISTS \(key)").suffix(3)
+                    #expect(replies.first?.contains("the write was not run") == true, "\(refused)")
+                    #expect(replies.suffix(2) == ["OK", "1"])
+                }
+                #expect(try client.pipeline("DEL old") == ["1"])
+            }
+        }
+
         @Test func `is undone if its script builds too long an element, and catches the error`() throws {
             try TestCluster.run(nodes: 1, settings: ["limits.atomic_bytes=64MiB"]) { cluster in
                 let client = try RESPConnection(port: cluster.node(1).resp, within: 60)

@@ -229,6 +229,26 @@ extension EndToEnd {
             }
         }
 
+        @Test func `keeps a key whose last write was refused, through every node`() throws {
+            try TestCluster.run(settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
+                for node in cluster.nodes {
+                    let words = ["MSET", "old\(node.id)", "1", "other\(node.id)", "1"]
+                    try #require(try cluster.askUntilServed(node.id, words) == .ok)
+                }
+                var acknowledged = Acknowledged()
+                for node in cluster.nodes { _ = try SmallDisk.fill(node.data) }
+                try Self.writeUntilFull(&acknowledged, cluster.nodes[0].resp)
+                for node in cluster.nodes {
+                    let (connection, old) = (try RESPConnection(port: node.resp, within: 30), "old\(node.id)")
+                    let replies = try connection.pipeline("SET \(old) 2; DEL \(old); DEL other\(node.id); GET \(old)")
+                    try #require(replies[0].contains("DISKFULL"), "\(replies)")
+                    #expect(replies[1].contains("DISKFULL the write was not run"))
+                    #expect(replies[2...] == ["1", "1"])
+                    #expect(try connection.ask("DEL", old) == .number(1))
+                }
+            }
+        }
+
         @Test(.thorough) func `takes deletes, which make the room for writes`() throws {
             try TestCluster.run(settings: Self.settings, diskBytes: Self.diskBytes) { cluster in
                 var acknowledged = Acknowledged()

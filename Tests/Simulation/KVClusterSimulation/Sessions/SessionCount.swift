@@ -41,6 +41,7 @@ package enum SessionInvariant: String, Sendable {
     case messages = "messages arrive once, in order, and only if their request took effect"
     case causes = "each refusal has a cause"
     case removal = "a value that a client removes reaches it"
+    case stopping = "a refused write stops the later writes to its keys"
     case uploads = "no upload is left"
     case applied = "replicas apply what the leader computed"
 

@@ -44,7 +44,7 @@ import Testing
         #expect(try redis.replies(at: follower).first?.element(1).description == "a")
     }
 
-    @Test func `a failing script, NOSCRIPT or a size limit fails only its own command`() throws {
+    @Test func `a failing script or NOSCRIPT fails only its own command, and a size limit stops later writes`() throws {
         let redis = try ScriptedRedis()
         let increment = try loadIncrement(redis) + " n"
         let failing = try redis.load("redis.call('incr', KEYS[1]) error('on purpose')")
@@ -52,22 +52,26 @@ import Testing
         let unknown = "EVALSHA " + String(repeating: "0", count: 40)
         try redis.ask(["SADD members m"], at: leader)
 
-        func refusal(of command: String, at node: NodeID) throws -> RedisReply {
+        /// Runs a command between two increments and three more, and returns its reply and those of the three.
+        func replies(from command: String, at node: NodeID) throws -> (own: RedisReply, later: [RedisReply]) {
             try redis.ask(["DEL n"], at: node)
             let countBefore = redis.sequencedCount
-            var replies = try redis.ask([increment, "INCR n", command, increment, "INCR n", increment], at: node)
-            let middle = replies.remove(at: 2)
-            #expect(replies == integers(1...5), "\(command)")
+            let replies = try redis.ask([increment, "INCR n", command, increment, "INCR n", increment], at: node)
+            #expect(Array(replies[..<2]) == integers(1...2), "\(command)")
             #expect(redis.sequencedCount > countBefore, "\(command)")
-            return middle
+            return (replies[2], Array(replies[3...]))
         }
         for node in [leader, follower] {
-            let failed = try refusal(of: "\(failing) 1 n", at: node)
-            let missing = try refusal(of: "\(unknown) 1 n", at: node)
-            let limited = try refusal(of: "\(large) 2 n members", at: node)
-            #expect(failed.description.contains("on purpose"))
-            #expect(missing.description.hasPrefix("-NOSCRIPT"))
-            #expect(limited.isAtLimit, "\(limited)")
+            let failed = try replies(from: "\(failing) 1 n", at: node)
+            #expect(failed.own.description.contains("on purpose"))
+            #expect(failed.later == integers(3...5))
+            let missing = try replies(from: "\(unknown) 1 n", at: node)
+            #expect(missing.own.description.hasPrefix("-NOSCRIPT"))
+            #expect(missing.later == integers(3...5))
+            let limited = try replies(from: "\(large) 2 n members", at: node)
+            #expect(limited.own.isAtLimit, "\(limited)")
+            #expect(limited.later.map(\.followsFailure) == [true, true, true], "\(limited)")
+            #expect(try redis.ask(["GET n"], at: node)[0].text == "2")
         }
     }
 

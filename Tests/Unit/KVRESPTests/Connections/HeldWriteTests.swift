@@ -123,7 +123,7 @@ struct HeldWriteTests {
 
     @Test func `a failed read stops only the writes that depend on its key`() throws {
         let replies = try send("GET k\r\nSET b 1\r\nCOPY b k REPLACE\r\nDEL b\r\n", failingWith: .overloaded)
-        #expect(replies.split(separator: "\r\n").map { $0.prefix(4) } == ["-OVE", "+OK", "-TRY", "-TRY"])
+        #expect(replies.split(separator: "\r\n").map { $0.prefix(4) } == ["-OVE", "+OK", "-OVE", "-OVE"])
         #expect(harness.registry.exposition().contains("reason=\"failed_read\"} 2"))
     }
 

@@ -127,8 +127,8 @@ import Testing
     @Test func `only the commands that say so skip the wait for earlier requests`() {
         let keyless = commandTable.commands.filter { $0.keys.first == 0 && !$0.keys.areMovable && $0.order != .alone }
         let expected = """
-            asking client discard echo exec kv.session multi ping psubscribe punsubscribe select ssubscribe subscribe \
-            sunsubscribe unsubscribe unwatch
+            asking client discard echo exec kv.session kv.storedkeys multi ping psubscribe punsubscribe select \
+            ssubscribe subscribe sunsubscribe unsubscribe unwatch
             """
         #expect(keyless.map(\.name).sorted().joined(separator: " ") == expected)
     }

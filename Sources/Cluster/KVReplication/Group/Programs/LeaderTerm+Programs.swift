@@ -106,7 +106,7 @@ extension LeaderTerm {
 
     private func mayRunPlainWrites(in group: GroupReplica) -> Bool {
         proposals.filling.count == 1 && !group.refusesWrites && group.millisecondsAhead == 0
-            && plainWriteCredit.covers(proposals.filling.last)
+            && plainWriteCredit.covers(proposals.filling.last) && !proposals.filling.last.origins.mayStopWrites
     }
 
     /// Fails the queued programs that are late, after giving up a large write whose next part is overdue.

@@ -25,6 +25,8 @@ struct OriginList: RandomAccessCollection {
         return Origin(sink: sink, tag: numbers.tag, deadline: numbers.deadline, arrival: numbers.arrival)
     }
 
+    var mayStopWrites: Bool { sinks.contains { $0.mayStopWrites } }
+
     @inline(__always)
     mutating func append(_ origin: Origin) {
         let identity = ObjectIdentifier(origin.sink)

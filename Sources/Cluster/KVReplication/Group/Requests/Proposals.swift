@@ -27,10 +27,12 @@ struct Proposals {
         /// Clients' writes are kept out of such an entry, because the rounds' writes could use up the entry's size
         /// limit.
         var isOfRounds = false
+        /// Whether the entry has a heavy write, which may leave no room for the rows of further writes.
+        var isClosed = false
 
         @inline(__always)
         func isFull(at bytesMax: Int) -> Bool {
-            if isOfRounds { return true }
+            if isOfRounds || isClosed { return true }
             if transactions > 0, !Limit.entryTransactions.admits(transactions + 1) { return true }
             return entry.payload.count >= bytesMax
         }
@@ -87,6 +89,17 @@ struct Proposals {
             }
         }
 
+        /// Fails the writes that an earlier failure of their connection has stopped, and returns the others.
+        @inline(never)
+        fileprivate func withoutStopped() -> Filling {
+            var (kept, error) = (Filling(mayOverflow: mayOverflow, isOfRounds: isOfRounds), ServiceError?.none)
+            forEachRequest { request, origin in
+                if !request.item.joinsPrevious { error = origin.sink.stop(write: origin.tag) }
+                if let error { origin.fail(error) } else { kept.add(request, origin: origin) }
+            }
+            return kept
+        }
+
         fileprivate func requests(in payload: UnsafeRawBufferPointer) -> [RoutedRequest] {
             var (reader, requests) = (EntryReader(payload), [RoutedRequest]())
             while let command = try? reader.next() {
@@ -135,6 +148,7 @@ struct Proposals {
             beginEntry()
             filling.last.add(request, origin: origin)
         }
+        if weight > Self.entryWeightMax { filling.last.isClosed = true }
         if request.item.joinsPrevious, request.item.operation != .put { filling.last.mayOverflow = true }
         bytes += request.bytes.count
     }
@@ -228,7 +242,8 @@ struct Proposals {
 
     /// Removes and returns the oldest batch of writes.
     ///
-    /// A batch that might not fit into one entry is split, and only its first part is returned.
+    /// A batch that might not fit into one entry is split, and only its first part is returned. Stopped writes are
+    /// failed here, because an earlier write can be refused for as long as it is not proposed.
     mutating func takeFilled() -> Filling? {
         recallLent()
         guard var filled = filling.popFirst() else { return nil }
@@ -239,7 +254,9 @@ struct Proposals {
             filled = parts[0]
         }
         forget(bytes: filled.bytes)
-        return filled
+        guard filled.origins.mayStopWrites else { return filled }
+        filled = filled.withoutStopped()
+        return filled.items.isEmpty ? takeFilled() : filled
     }
 
     private mutating func forget(bytes count: Int) {

@@ -24,6 +24,10 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     /// A longer reply may have to be fetched in parts.
     var pushedBytesMax = LongForwarding.wholeReplyBytesMax
     var connections = ForwardedConnections()
+    /// The sender's refused writes, and the oldest of them that it may not have known when it sent this batch.
+    var refusals: (all: UnreadRefusals, unread: ForwardedRefusals)?
+    /// The order of arrival of the first request.
+    var firstArrival: UInt64 = 0
     private let outbox: Outbox
     private let turnEnd: TurnEnd
     private let enlist: (IncomingProxy) -> Void
@@ -61,6 +65,7 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
         if !reservations.isEmpty { reservations[tag] = nil }
+        if reply.outcome == .failed, let error = reply.error { noteFailure(of: tag, error) }
         if let handle = reply.handle { longForwarding?.lease(handle, to: from) }
         if !Limit.pushedReplyBytes.admits(reply.value?.count ?? 0, under: pushedBytesMax),
             let announcement = announce(reply, tag: tag)
@@ -81,6 +86,25 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
             enlist(self)
             turnEnd.ask()
         }
+    }
+
+    @inline(never)
+    private func noteFailure(of tag: UInt64, _ error: ServiceError) {
+        // The sender resends a write that gets one of these two codes.
+        guard error.code != .moving, error.code != .unavailable, let connection = connections[tag],
+            let item = items.dropFirst(Int(clamping: tag)).first, item.isWrite,
+            error.stopsLaterWrites(inSession: item.operation == .inSession)
+        else { return }
+        refusals?.all.current.note(error.stoppingWrite, of: connection, in: item.slot, order: firstArrival + tag)
+    }
+
+    var mayStopWrites: Bool { refusals?.unread.isEmpty == false }
+
+    func stop(write tag: UInt64) -> ServiceError? {
+        let rest = items.dropFirst(Int(clamping: tag))
+        guard let connection = connections[tag], let first = rest.first else { return nil }
+        let slots = [first.slot] + rest.dropFirst().prefix { $0.joinsPrevious }.map(\.slot)
+        return refusals?.unread.stop(slots, of: connection, order: firstArrival + tag)
     }
 
     /// Whether the sender can wait for a delayed write, and names the connections whose order must then be kept.

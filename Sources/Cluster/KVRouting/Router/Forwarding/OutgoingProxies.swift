@@ -70,6 +70,7 @@ struct OutgoingProxies {
     private var byteCount = 0
     private let bytesMax: Int
     private var tookLast = true
+    private var lastStop: ServiceError?
 
     /// The unanswered batches whose target no longer leads their group.
     private var outdated: Set<UInt64> = []
@@ -83,6 +84,14 @@ struct OutgoingProxies {
     mutating func hasRoom(for item: RequestBatch.Item) -> Bool {
         if !item.joinsPrevious { tookLast = count - joinedCount / 8 * 7 < countMax && byteCount < bytesMax }
         return tookLast
+    }
+
+    /// Returns the error for a write that an earlier failure has stopped; joined writes share their verdict.
+    @inline(__always)
+    mutating func stop(_ item: RequestBatch.Item, from origin: Origin) -> ServiceError? {
+        guard item.isWrite else { return nil }
+        if !item.joinsPrevious { lastStop = origin.sink.mayStopWrites ? origin.sink.stop(write: origin.tag) : nil }
+        return lastStop
     }
 
     /// Updates `outdated` after a change of leader; `leader` is nil if none is known.

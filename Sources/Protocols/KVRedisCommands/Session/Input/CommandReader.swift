@@ -18,6 +18,7 @@ struct CommandReader: SessionPart {
         fileprivate var longCommand: LongCommand?
         fileprivate var longCommandBytes = 0
         fileprivate var receivedBytes = 0
+        fileprivate var commandOffset = 0
         fileprivate var isProcessing = false
         fileprivate var isPaused = false
         /// Whether the client must back off because the node was overloaded.
@@ -52,9 +53,34 @@ struct CommandReader: SessionPart {
     /// The size of all input since the session began.
     var receivedBytes: Int { state.receivedBytes }
 
-    /// Whether all commands that begin in the first `bytes` of the input have been dispatched.
-    func hasHandled(bytes: Int) -> Bool {
-        state.longCommand == nil && receivedBytes - inputBytes - session.readAhead.byteCount >= bytes
+    /// The offset in the input of the command that is being dispatched.
+    var commandOffset: Int { state.commandOffset }
+
+    /// How much of the input has been dispatched; nil within a command with a long argument.
+    var handledBytes: Int? { state.longCommand == nil ? receivedBytes - inputBytes - session.readAhead.byteCount : nil }
+
+    /// The writes among the complete commands that have not been dispatched.
+    func unreadWrites() -> [(reach: CommandReach, end: LeftWrites.End)] {
+        guard state.isPaused, !session.isClosing else { return [] }
+        var unread = UnreadCommands(after: session.transaction.queue, shared.table)
+        guard let offset = handledBytes, !state.isProcessing else {
+            unread.giveUp()
+            return unread.writes
+        }
+        var (input, parser) = (state.input, state.parser)
+        session.readAhead.copy(to: &input, upTo: UnreadCommands.bytesMax)
+        let count = min(input.readableBytes, UnreadCommands.bytesMax)
+        parser.reset()
+        input.withUnsafeReadableBytes { bytes in
+            let isWhole = offset + count == receivedBytes
+            unread.read(
+                UnsafeRawBufferPointer(rebasing: bytes[..<count]),
+                from: offset,
+                isWhole: isWhole,
+                with: &parser
+            )
+        }
+        return unread.writes
     }
 
     func receive(_ bytes: UnsafeRawBufferPointer) {
@@ -93,7 +119,7 @@ struct CommandReader: SessionPart {
         state.isPaused = false
         process()
         if !session.readAhead.isEmpty { catchUp() }
-        if session.readGuard.isActive { session.readGuard.review() }
+        if session.writeGuard.isActive { session.writeGuard.review() }
         session.pipeline.submitBatch()
         if !state.isPaused, !session.isClosing { session.transport?.resumeReading() }
     }
@@ -148,6 +174,7 @@ struct CommandReader: SessionPart {
         state.isProcessing = true
         session.dispatcher.beginBurst()
         if session.pipeline.featureLevel < loop.featureLevel { session.pipeline.followFeatureLevel() }
+        let start = receivedBytes &- session.readAhead.byteCount &- all.count
         var consumed = 0
         if state.longCommand != nil, !session.isClosing {
             let (count, end) = readLongCommand(all, with: &parser)
@@ -161,16 +188,16 @@ struct CommandReader: SessionPart {
             }
             guard consumed < all.count else { break }
             let bytes = UnsafeRawBufferPointer(rebasing: all[consumed...])
-            if session.readGuard.isActive {
-                session.readGuard.noteCommand(at: receivedBytes - session.readAhead.byteCount - bytes.count)
-            }
+            state.commandOffset = start &+ consumed
+            if session.writeGuard.isActive { session.writeGuard.noteCommand(at: state.commandOffset) }
+            if session.succession.hasDeparted { session.succession.noteCommand(at: state.commandOffset) }
             let end = parser.parse(bytes)
             let isTaken: Bool
             let size: Int
             switch end {
             case .incomplete, .malformed: return (consumed, end)
             case .oversized(let reason):
-                (size, isTaken) = (0, session.dispatcher.refuseOversized(reason))
+                (size, isTaken) = (0, refuseOversized(reason, parser, in: bytes))
                 if isTaken { parser.skipCommand() }
             case .longArgument:
                 let (count, end) = readLongCommand(bytes, with: &parser)
@@ -195,6 +222,16 @@ struct CommandReader: SessionPart {
             session.pipeline.submitIfFull()
         }
         return (consumed, .incomplete)
+    }
+
+    @inline(never)
+    private func refuseOversized(
+        _ reason: String,
+        _ parser: borrowing RequestParser,
+        in bytes: UnsafeRawBufferPointer
+    ) -> Bool {
+        let reach = parser.withArguments(in: bytes) { CommandReach(beginningWith: $0, shared.table) }
+        return session.dispatcher.refuseOversized(reason, reach ?? .all)
     }
 
     @inline(never)

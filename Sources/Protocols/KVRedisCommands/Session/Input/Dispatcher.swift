@@ -47,13 +47,8 @@ struct Dispatcher: SessionPart {
     private func dispatch(_ arguments: Arguments) -> Bool {
         guard let index = session.table.find(arguments[0]) else { return refuseUnknown(arguments) }
         let entry = session.table.entries[index]
-        switch session.pipeline.turn(of: index, entry, arguments) {
-        case .now: break
-        case .later: return false
-        case .refused:
-            session.readGuard.refuse(index)
-            return true
-        }
+        guard session.pipeline.isTurn(of: index, entry, arguments) else { return false }
+        if session.writeGuard.isActive, session.writeGuard.refuses(index, entry, arguments) { return true }
         if session.authorization.refuses(index, entry, arguments) { return true }
         if entry.flags.contains(.container), let refusal = refusalOfPart(shared.table.commands[index], arguments) {
             reject(index, refusal.text)
@@ -85,7 +80,7 @@ struct Dispatcher: SessionPart {
             try session.databases.invoke(index, arguments)
             if session.subscriber.isListening { session.tracking.trackWrites(index, arguments) }
         } catch {
-            if !error.isCommandsOwn { session.readGuard.noteRefusal(of: index, arguments) }
+            session.writeGuard.noteRefusal(of: index, arguments, with: error)
             session.destination.replyError(error.text)
         }
         session.pipeline.endCommand()
@@ -117,14 +112,14 @@ struct Dispatcher: SessionPart {
     /// Rejects a command that is too large to read.
     ///
     /// Returns false if the rejection must wait for earlier commands.
-    func refuseOversized(_ reason: String) -> Bool {
+    func refuseOversized(_ reason: String, _ reach: CommandReach) -> Bool {
         if session.pipeline.holdsCommands { return false }
         guard !service.isLocked else {
             refuse("Protocol error: too many bytes before authentication")
             return true
         }
         state.current.command = CommandTable.Index(shared.table.commands.count)
-        session.transaction.markRefused()
+        session.writeGuard.noteRefusal(reach)
         obeyingReplyMode {
             session.destination.replyError("ERR \(reason)")
             return true
@@ -132,10 +127,18 @@ struct Dispatcher: SessionPart {
         return true
     }
 
-    /// Rejects a command whose remaining bytes will be skipped.
-    func rejectUnread(_ index: Int, _ line: String) {
+    /// Rejects a command whose remaining bytes will be skipped; `words` are those that have arrived.
+    func rejectUnread(
+        _ index: Int,
+        _ words: CommandQueue.Queued,
+        _ error: RESPError,
+        cause: ServiceError = WriteGuard.limit
+    ) {
+        if error.isKVsOwn, cause.code != .moved, cause.stopsLaterWrites() {
+            words.withArguments { session.writeGuard.noteRefusal(CommandReach(beginningWith: $0, shared.table), cause) }
+        }
         obeyingReplyMode {
-            reject(index, line)
+            reject(index, error.text)
             return true
         }
     }
@@ -266,7 +269,7 @@ struct Dispatcher: SessionPart {
 
     /// Rejects a command; if the command is EXEC, the transaction is also discarded, as in Redis.
     func rejectOrAbort(_ index: Int, _ line: String) {
-        guard shared.table.commands[index].name == "exec" else { return reject(index, line) }
+        guard shared.table.isExec(index) else { return reject(index, line) }
         session.transaction.reset()
         reject(index, RESPError.discarding(becauseOf: line).text)
     }

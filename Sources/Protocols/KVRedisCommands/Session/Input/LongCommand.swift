@@ -75,7 +75,7 @@ final class LongCommand {
         case .failed(let error):
             let moved = session.replies.moved(error)
             if moved == nil { session.shared.reject(error) }
-            session.dispatcher.rejectUnread(words.index, (moved ?? error).respLine)
+            session.dispatcher.rejectUnread(words.index, words, RESPError(moved ?? error), cause: error)
             parser.skip(bytes: value.unreadBytes, arguments: argumentsAfter)
             return (count, .ended)
         case .stored:
@@ -135,7 +135,11 @@ final class LongCommand {
         case .incomplete: return (0, .needsInput)
         case .malformed(let text): return (0, .malformed(text))
         case .oversized(let reason):
-            guard session.dispatcher.refuseOversized(reason) else { return (0, .waits) }
+            var reach = CommandReach.all
+            joined(bytes, parser).withArguments {
+                if $0.count > 0 { reach = CommandReach(beginningWith: $0, session.table) }
+            }
+            guard session.dispatcher.refuseOversized(reason, reach) else { return (0, .waits) }
             parser.skipCommand()
             return (0, .ended)
         case .command(let size):
@@ -218,7 +222,7 @@ final class LongCommand {
                 return (argument.start, nil)
             } catch {
                 session.shared.reject(error)
-                session.dispatcher.rejectUnread(place.command, error.respLine)
+                session.dispatcher.rejectUnread(place.command, before, RESPError(error), cause: error)
             }
         }
         parser.skipCommand()

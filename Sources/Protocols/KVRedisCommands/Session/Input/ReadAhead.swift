@@ -61,6 +61,11 @@ struct ReadAhead: SessionPart {
         return chunk
     }
 
+    /// Appends whole chunks until `buffer` has at least `count` bytes.
+    func copy(to buffer: inout ByteBuffer, upTo count: Int) {
+        for chunk in state.chunks ?? [] where buffer.readableBytes < count { buffer.writeImmutableBuffer(chunk) }
+    }
+
     func discard() { if !isEmpty { count(-byteCount) } }
 
     private func count(_ growth: Int) {

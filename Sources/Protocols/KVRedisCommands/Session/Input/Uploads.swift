@@ -87,7 +87,7 @@ struct Uploads: CommandHandlers {
             do throws(RESPError) {
                 beginning = .admitted(try open(announced, arguments))
             } catch {
-                session.dispatcher.rejectUnread(announced.place.command, error.text)
+                session.dispatcher.rejectUnread(announced.place.command, announced.command, error)
                 beginning = .refused
             }
         }

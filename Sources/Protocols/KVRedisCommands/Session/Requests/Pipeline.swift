@@ -32,6 +32,7 @@ struct Pipeline: SessionPart {
         /// Whether the current command has made requests that must not be in flight together with the earlier ones.
         fileprivate var isOutOfTurn = false
         fileprivate var loneCommand: LoneCommand?
+        fileprivate var uncertain = UncertainWrites()
         /// The cluster's feature level, as far as the batch follows it; the level never falls.
         fileprivate var featureLevel: UInt8 = 0
 
@@ -64,6 +65,13 @@ struct Pipeline: SessionPart {
         guard holdsCommands, let lone = state.loneCommand, session.blocking.blockedSequence == nil else { return false }
         let (command, entries) = (Int(session.replies[lone.sequence].command), shared.table.entries)
         return command < entries.count && !entries[command].flags.contains(.readOnly) && !lone.isSubscription
+    }
+
+    /// Whether all unanswered commands are short writes that have been submitted.
+    var hasOnlyPlainWrites: Bool {
+        state.uncertain.forget(before: session.replies.head)
+        return !hasReadsInFlight && !session.sequencer.isActive && !holdsCommands && state.batch.items.isEmpty
+            && state.uncertain.isEmpty && !state.sendsMuch
     }
 
     var featureLevel: UInt8 { state.featureLevel }
@@ -122,14 +130,37 @@ struct Pipeline: SessionPart {
     /// Hands the requests of the command that has just run to the `Sequencer`, if they must wait for earlier ones.
     @inline(__always)
     func endCommand() {
-        if state.isOutOfTurn { deferLast(isAlone: false) }
+        if state.isOutOfTurn {
+            deferLast(isAlone: false)
+        } else if state.batched.writes > 0, !state.uncertain.isEmpty || state.batch.lastMayMeetLimit {
+            holdLastIfDependent()
+        }
+    }
+
+    /// Keeps the batch's last write from being logged while an earlier write to its slot may still meet a limit.
+    @inline(never)
+    private func holdLastIfDependent() {
+        guard let number = state.batch.items.last.map({ $0.tag >> 20 }), number + 1 == session.replies.tail else {
+            return
+        }
+        let items = state.batch.items.reversed().prefix { $0.tag >> 20 == number }
+        state.uncertain.forget(before: session.replies.head)
+        guard !state.uncertain.precede(items, numbered: number, head: session.replies.head) else {
+            return deferLast(isAlone: false)
+        }
+        if state.batch.lastMayMeetLimit { state.uncertain.add(items, numbered: number) }
+    }
+
+    /// The slots of an unanswered command; nil if it sends its requests by itself.
+    func reach(of sequence: UInt64) -> CommandReach? {
+        session.sequencer.command(numbered: sequence)?.reach ?? session.ledger.reach(of: sequence)
     }
 
     /// Frees the memory of a long pipeline if the client is idle and memory is scarce.
     func shrinkIfIdle() {
         guard session.replies.isEmpty, state.window.narrow() else { return }
         session.replies.freeBuffers()
-        session.readGuard.freeBuffers()
+        session.ledger.freeBuffers()
     }
 
     func discardRequests() {
@@ -142,7 +173,7 @@ struct Pipeline: SessionPart {
     /// Replies may arrive before this returns.
     func submitBatch() {
         guard !state.batch.items.isEmpty else { return session.sequencer.isActive ? session.sequencer.advance() : () }
-        if state.batched.reads > 0 { session.readGuard.noteSubmitted(reads: state.batch.items) }
+        session.ledger.record(state.batch.items, head: session.replies.head)
         if state.batch.items[0].mayTrim, !state.batch.trimsInPlace { session.trimRetry.keep(state.batch) }
         state.submitted.reads += state.batched.reads
         state.submitted.writes += state.batched.writes
@@ -242,11 +273,13 @@ struct Pipeline: SessionPart {
         let last = state.batch.items.count - 1
         let number = state.batch.items[last].tag >> 20
         let count = last - (state.batch.items.lastIndex { $0.tag >> 20 != number } ?? -1)
+        let mayMeetLimit = state.batch.items[last].isWrite && state.batch.lastMayMeetLimit
         let (requests, isWrite) = (state.batch.takeLast(count), session.replies[number].access == .write)
         if isWrite { state.batched.writes -= count } else { state.batched.reads -= count }
         let kind: SequencePlan.Kind = isAlone ? .alone : isWrite ? .write : .read
         let command = WaitingCommand(number, .requests(requests, kind), byteCount: requests.bytes.count)
         if session.uploads.areHeld { command.mayJoin = false }
+        command.mayMeetLimit = mayMeetLimit
         return command
     }
 
@@ -257,13 +290,21 @@ struct Pipeline: SessionPart {
     }
 
     /// Submits the reads, or the writes, of commands whose turn has come.
-    func submit(_ commands: ArraySlice<WaitingCommand>) {
+    ///
+    /// It stops before a write that depends on the outcome of an earlier one, and tells `willSubmit` how many it has taken.
+    func submit(_ commands: ArraySlice<WaitingCommand>, willSubmit: (Int) -> Void) {
+        var taken = 0
+        state.uncertain = UncertainWrites()
         for command in commands {
             guard case .requests(let requests, let kind) = command.work else { preconditionFailure("no requests") }
+            if state.uncertain.precede(requests.items, numbered: command.number, head: 0) { break }
+            if command.mayMeetLimit { state.uncertain.add(requests.items, numbered: command.number) }
             let count = requests.items.count
             if kind == .write { state.batched.writes += count } else { state.batched.reads += count }
             state.batch.append(contentsOf: requests)
+            taken += 1
         }
+        willSubmit(taken)
         submitBatch()
     }
 
@@ -281,49 +322,34 @@ struct Pipeline: SessionPart {
 
     // MARK: Order
 
-    /// When a command's handler may run.
-    enum Turn {
-        /// If the command's effects would overtake earlier ones, they wait in the `Sequencer`.
-        case now
-        /// The command must wait until earlier commands are answered.
-        case later
-        /// The write must not run, because it could remove a value that an earlier read has failed to deliver.
-        case refused
-    }
-
-    /// Decides when a command may run, so that the command does not overtake an earlier one.
-    func turn(of index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
+    /// Whether a command's handler may run now; if its effects would overtake earlier ones, they wait in the `Sequencer`.
+    func isTurn(of index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
         var order = entry.order
         if order == .byArguments { order = shared.table.commands[index].orderOfCall?(arguments) ?? .alone }
-        if holdsCommands, order != .subscription || state.loneCommand?.isSubscription == false { return .later }
+        if holdsCommands, order != .subscription || state.loneCommand?.isSubscription == false { return false }
         switch order {
-        case .local: return .now
+        case .local: return true
         // Inside MULTI, a command that cannot be dispatched early waits before it is queued.
         case .alone, .subscription, .byArguments:
-            return isBusy && !mayDispatchEarly(entry, arguments) ? .later : guardedTurn(of: index, entry, arguments)
+            return !isBusy || mayDispatchEarly(entry, arguments)
         case .read, .write: break
         }
         if session.transaction.isOpen {
-            guard entry.flags.contains(.transaction) else { return .now }
-            if isExec(entry, arguments), !session.transaction.isReadyForExec() { return .later }
+            guard entry.flags.contains(.transaction) else { return true }
+            if isExec(entry, arguments), !session.transaction.isReadyForExec() { return false }
             if session.transaction.onlyReads { order = .read }
         }
         // `SlicedKeys` needs the connection to itself.
-        if arguments.count > Limit.stepKeys.builtIn, isBusy { return .later }
+        if arguments.count > Limit.stepKeys.builtIn, isBusy { return false }
         guard order == .read else {
             let isEarly = hasReadsInFlight || session.sequencer.isActive
-            return isEarly && !mayDispatchEarly(entry, arguments) ? .later : guardedTurn(of: index, entry, arguments)
+            return !isEarly || mayDispatchEarly(entry, arguments)
         }
-        if hasWritesInFlight || session.sequencer.isActive { return mayDispatchEarly(entry, arguments) ? .now : .later }
-        if state.submitted.reads > 0 { return .later }
+        if hasWritesInFlight || session.sequencer.isActive { return mayDispatchEarly(entry, arguments) }
+        if state.submitted.reads > 0 { return false }
         // The router divides a long read in slices only if it is a batch of its own.
-        if arguments.count > Limit.directViewKeys.builtIn, state.batched.reads > 0 { return .later }
-        return entry.flags.contains(.mayBeLong) && !session.replies.hasRoomForLongReply ? .later : .now
-    }
-
-    @inline(__always)
-    private func guardedTurn(of index: Int, _ entry: CommandTable.Entry, _ arguments: Arguments) -> Turn {
-        session.readGuard.isActive ? session.readGuard.turn(of: index, entry, arguments) : .now
+        if arguments.count > Limit.directViewKeys.builtIn, state.batched.reads > 0 { return false }
+        return !entry.flags.contains(.mayBeLong) || session.replies.hasRoomForLongReply
     }
 
     private func isExec(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {

@@ -71,15 +71,9 @@ struct OpenSequence: SessionPart {
         // Reads that no write of the sequence follows can be repeated.
         let jobs = jobs.prefix(jobs.lastIndex { commands[$0].requestKind != .read }.map { $0 + 1 } ?? 0)
         for command in commands { command.mayJoin = false }
-        // These commands may have run, so the `ReadGuard` must not refuse them when their reads fail.
+        // These commands may have run, so the `WriteGuard` must not refuse them behind each other.
         for position in jobs { commands[position].isAnswered = true }
-        for position in jobs where !session.isClosed {
-            let command = commands[position]
-            if case .requests(let requests, .read) = command.work {
-                session.readGuard.noteSubmitted(reads: requests.items)
-            }
-            answer(command, with: .failed(error))
-        }
+        for position in jobs where !session.isClosed { answer(commands[position], with: .failed(error)) }
         shared.sequences.failed.add()
         session.sequencer.endSequence(to: target, sent: jobs.count, answered: jobs.count)
     }
@@ -104,7 +98,11 @@ struct OpenSequence: SessionPart {
 
     private func answer(_ command: WaitingCommand, with reply: borrowing Reply) {
         command.isAnswered = true
-        if case .script(let call) = command.work { return call.complete(0, reply) }
+        if case .script(let call) = command.work {
+            // The call takes its error in a later task, when the `Sequencer` no longer knows its keys.
+            if let error = reply.refusal { session.writeGuard.noteFailure(of: command.number, error) }
+            return call.complete(0, reply)
+        }
         guard case .requests(let requests, _) = command.work else { return }
         session.pipeline.countSubmitted(requests, of: command.number)
         var items = requests.items[...]

@@ -13,6 +13,8 @@ struct Sequencer: SessionPart {
         fileprivate var end: UInt64 = 0
         /// In the order of their numbers; the commands of open sequences are included.
         fileprivate var waiting: [WaitingCommand] = []
+        /// The last command that has taken its ordinary path alone.
+        fileprivate var last: WaitingCommand?
         fileprivate var byteCount = 0
         fileprivate var openSequenceCount = 0
         fileprivate var pace = SequencePace()
@@ -36,6 +38,15 @@ struct Sequencer: SessionPart {
         session.sequencerState.byteCount += command.byteCount
         session.sequencerState.end = command.number + 1
     }
+
+    /// The command with this number, if it waits or runs alone.
+    func command(numbered number: UInt64) -> WaitingCommand? {
+        let next = waiting.dropFirst(waiting.partitionPoint { $0.number >= number }).first
+        return [next, session.sequencerState.last].first { $0?.number == number } ?? nil
+    }
+
+    @inline(__always)
+    func forgetLast() { if session.sequencerState.last != nil { session.sequencerState.last = nil } }
 
     /// Drops the commands of a closed session, which retain that session.
     func discard() { session.sequencerState = State() }
@@ -61,8 +72,9 @@ struct Sequencer: SessionPart {
             first.number == session.replies.head, !session.isAborted, !session.hasOverflowed, !session.hasMuchUnread
         {
             if case .unresolvedScript = first.work { return }
+            if session.writeGuard.isActive { session.writeGuard.judgeWaitingCommands() }
             let isPaused = shared.oversight.restraints.isAny && shared.oversight.pause.holds(session, isWrite: true)
-            if isPaused, !first.isAdmittedInPause, first.isMessage || first.mayWrite(in: session) { return }
+            if isPaused, !first.isAdmittedInPause, first.isMessage || session.replies.mayWrite(first.number) { return }
             if waiting.count > 1, !isPaused, session.sequencerState.pace.beginStep(), sendSequences() { return }
             takeOrdinaryPath(first)
             // Replies that came immediately must be written before the next step; they have scheduled a turn.
@@ -74,13 +86,10 @@ struct Sequencer: SessionPart {
         if let kind = first.requestKind, kind != .alone { return submitRun(of: kind) }
         session.sequencerState.waiting.removeFirst()
         session.sequencerState.byteCount -= first.byteCount
-        if let line = first.refusal { return session.readGuard.refuse(first, with: line) }
+        if let line = first.refusal { return session.writeGuard.refuse(first, with: line) }
+        session.sequencerState.last = first
         switch first.work {
         case .requests(let requests, _):
-            // A write of one slot runs alone only if it merely reads, as SORT without STORE does.
-            if requests.items[0].operation == .collectionWrite {
-                session.readGuard.noteSubmitted(reads: requests.items)
-            }
             session.pipeline.countSubmitted(requests, of: first.number)
             service.submit(requests, to: session)
         case .script(let call): call.begin()
@@ -98,11 +107,12 @@ struct Sequencer: SessionPart {
             if session.replies[command.number].source != nil { longCount += 1 }
             return Limit.longReplyCommands.admits(longCount)
         }
-        session.sequencerState.waiting.removeFirst(run.count)
-        session.sequencerState.byteCount -= run.reduce(0) { $0 + $1.byteCount }
-        // From here on, the pipeline's own counts keep later commands in order.
-        if waiting.isEmpty { session.sequencerState.end = 0 }
-        session.pipeline.submit(run)
+        session.pipeline.submit(run) { count in
+            session.sequencerState.waiting.removeFirst(count)
+            session.sequencerState.byteCount -= run.prefix(count).reduce(0) { $0 + $1.byteCount }
+            // From here on, the pipeline's own counts keep later commands in order.
+            if waiting.isEmpty { session.sequencerState.end = 0 }
+        }
     }
 
     /// Returns false if the first command should take its ordinary path.

@@ -23,6 +23,8 @@ final class WaitingCommand: @unchecked Sendable {
     var work: Work
     /// False if the command must take its ordinary path.
     var mayJoin = true
+    /// Whether this is one of the `UncertainWrites`.
+    var mayMeetLimit = false
     /// Whether CLIENT PAUSE has let the command pass, as it does the transaction that begins the pause.
     var isAdmittedInPause = false
     /// Whether a sequence has brought the command's outcome.
@@ -41,19 +43,13 @@ final class WaitingCommand: @unchecked Sendable {
         if case .requests(_, let kind) = work, refusal == nil { kind } else { nil }
     }
 
-    /// - Precondition: the command is unanswered.
-    func mayWrite(in session: RedisSession) -> Bool {
-        let index = Int(session.replies[number].command)
-        return session.table.entries[index].flags.contains(.write) && !session.replies.changesNothing(number)
-    }
-
     var isMessage: Bool { if case .message = work { true } else { false } }
 
     var reach: CommandReach {
         switch work {
         case .requests(let requests, _): CommandReach(requests)
-        case .script(let call): CommandReach(slots: call.order.slots, namesAll: false)
-        case .unresolvedScript(let input): CommandReach(slots: input.slots, namesAll: false)
+        case .script(let call): CommandReach(scriptWith: call.order.slots)
+        case .unresolvedScript(let input): CommandReach(scriptWith: input.slots)
         case .message, .error: CommandReach()
         }
     }
@@ -78,7 +74,8 @@ final class WaitingCommand: @unchecked Sendable {
             guard Self.suitSequence(requests, featureLevel: session.service.featureLevel), detail?.dumped == nil,
                 !hasActions || mayPublish
             else { return nil }
-            var job = SequencePlan.Job(kind: kind, place: Self.place(of: requests, in: layout))
+            // A later write may have to wait for an uncertain one, and a sequence saves that wait.
+            var job = SequencePlan.Job(kind: mayMeetLimit ? .alone : kind, place: Self.place(of: requests, in: layout))
             // Scripts have converted replies.
             job.mayPublishAtLeader = detail?.capture?.parts.contains { $0.shape == .converted } ?? false
             job.publishesHere = hasActions

@@ -16,7 +16,28 @@ struct RefusalAudit {
             exchange.failures.filter { !explains($0, of: exchange) }
                 .map { "\($0)\nin \(history.describe(exchange))" }
         }
-        return unexplained.first.map(SessionInvariant.causes.violation) ?? findLostValue()
+        return unexplained.first.map(SessionInvariant.causes.violation) ?? findLostValue() ?? findUnstoppedWrite()
+    }
+
+    /// Looks for a write that ran although the node had received it behind a refused write to one of its keys.
+    private func findUnstoppedWrite() -> SimulationViolation? {
+        for refused in history.exchanges where refused.request.commands.contains(where: { !$0.neverHasEffect }) {
+            // If the writes of others have filled an entry, the connection's next write may be logged already.
+            guard let reply = refused.reply, reply.isRefusal, !reply.followsFailure, !refused.wasAbandoned,
+                !Limit.named(by: reply.errorLine ?? "").contains(.entryRowBytes),
+                case let keys = refused.request.declaredKeys(where: { _ in true })
+            else { continue }
+            for write in history.exchanges
+            where write.connection == refused.connection && refused.arrived < write.arrived
+                && write.arrived < refused.answered && write.reply != nil && write.reply?.errorLine == nil
+            {
+                guard write.request.declaredKeys(where: { !$0.neverHasEffect }).contains(where: keys.contains) else {
+                    continue
+                }
+                return SessionInvariant.stopping.violation("\(history.describe(refused))\n\(history.describe(write))")
+            }
+        }
+        return nil
     }
 
     /// Looks for a DEL that ran although the node had received it behind a read of its key that failed.
@@ -42,7 +63,7 @@ struct RefusalAudit {
         if line.contains("previous errors") { return !exchange.queueingRefusals.isEmpty }
         if line.contains("a watched key could not be read") { return hasFailedWatch(exchange) }
         if line.contains("client has closed its side") { return exchange.wasAbandoned }
-        if failure.followsFailedRead { return hasFailedRead(before: exchange) }
+        if failure.followsFailure { return hasFailure(before: exchange) }
         // A retry may get the stored reply of an earlier attempt.
         let attempts = exchange.sessionWrite.map { write in history.exchanges.filter { $0.sessionWrite == write } }
         let span = (attempts?.map(\.sentAt).min() ?? exchange.sentAt)...history.time(of: exchange.answered)
@@ -82,11 +103,11 @@ struct RefusalAudit {
         }
     }
 
-    /// Whether a read on the same connection failed, and the client sent the exchange before it knew that.
-    private func hasFailedRead(before exchange: Exchange) -> Bool {
-        history.exchanges.contains { read in
-            read.connection == exchange.connection && read.arrived < exchange.arrived && read.readAt >= exchange.sentAt
-                && read.failures.contains { !$0.followsFailedRead }
+    /// Whether a request on the same connection failed, and the client sent the exchange before it knew that.
+    private func hasFailure(before exchange: Exchange) -> Bool {
+        history.exchanges.contains { other in
+            other.connection == exchange.connection && other.arrived < exchange.arrived
+                && other.readAt >= exchange.sentAt && other.failures.contains { !$0.followsFailure }
         }
     }
 

@@ -20,6 +20,8 @@ struct OrderSearch {
         var answered: Int
         /// The requests that must come after this event, although they arrived before `answered`.
         var followers: [Int] = []
+        /// For an event with an unknown outcome, the requests after which it can no longer happen.
+        var overwriters: [Int] = []
 
         var isCertain: Bool { model.reply != nil }
 
@@ -230,6 +232,12 @@ struct OrderSearch {
         var next = prefix
         if event < certainCount {
             next.score += 1
+            for other in certainCount..<min(events.count, certainCount + UInt128.bitWidth)
+            where events[other].overwriters.contains(events[event].request)
+                && events[other].model.writtenKeys.overlaps(events[event].model.writtenKeys)
+            {
+                next.spent |= bit(of: other)
+            }
             next.early = (next.early + [event]).sorted()
             while next.early.first == next.next {
                 (next.next, next.early) = (next.next + 1, Array(next.early.dropFirst()))

@@ -33,15 +33,15 @@ enum RedisReply: Hashable, CustomStringConvertible {
     /// Whether a flush or a jump of the clock has removed a value between its upload and its write.
     var hasLostUpload: Bool { errorLine?.contains("flushed or expired before") == true }
 
-    /// Whether a write was left out, because it could have removed what a failed read was to return.
-    var followsFailedRead: Bool { errorLine?.contains("an earlier read of this pipeline") == true }
+    /// Whether a write was left out, because an earlier command of its connection had failed.
+    var followsFailure: Bool { errorLine?.contains("an earlier command of this pipeline") == true }
 
     /// Whether the reply is an error that depends on the cluster's state or limits, and not on the data.
     var isRefusal: Bool {
         guard let line = errorLine else { return false }
         let codes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING", "EXECABORT", "UNBLOCKED"]
         let awaitsUpgrade = ["feature level", "must confirm"].contains { line.contains($0) }
-        return codes.contains { line.hasPrefix($0) } || isAtLimit || awaitsUpgrade || hasLostUpload || followsFailedRead
+        return codes.contains { line.hasPrefix($0) } || isAtLimit || awaitsUpgrade || hasLostUpload || followsFailure
     }
 
     var description: String {

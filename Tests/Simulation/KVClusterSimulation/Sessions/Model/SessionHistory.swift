@@ -16,6 +16,14 @@ enum ClientRequest {
     }
 
     var commands: [ModelCommand] { steps.flatMap(\.commands) }
+
+    /// The keys of the wanted commands, as far as the node knows them in advance; a script may declare only its first.
+    func declaredKeys(where isWanted: (ModelCommand) -> Bool) -> [Int] {
+        steps.flatMap { step -> [Int] in
+            guard let first = step.commands.first, isWanted(first), first.verb.namesKeys else { return [] }
+            return if case .script = step { [first.keys[0]] } else { first.keys }
+        }
+    }
 }
 
 /// One attempt at a request, as seen at the node's end of the connection.
@@ -41,6 +49,10 @@ final class Exchange {
     var queueingRefusals: [RedisReply] = []
     /// Whether the client had closed the connection when the node replied.
     var wasAbandoned = false
+    /// Identifies the node's listener.
+    var listener: ObjectIdentifier?
+    /// Whether the client closed the connection before the reply, in a run without faults.
+    var isLeftBehind = false
     /// If set, the request's refusal has a cause only if the request would have used more data than this.
     var dataBytesMin: Int?
 
@@ -203,8 +215,20 @@ final class SessionHistory {
             connection: exchange.connection,
             scopes: isBarrier ? .all : keys.scopes(of: model.keys),
             arrived: exchange.arrived,
-            answered: exchange.answered
+            answered: exchange.answered,
+            overwriters: exchange.isLeftBehind ? overwriters(of: model, in: exchange) : []
         )
+    }
+
+    /// The acknowledged writes to an event's keys that reached the node after the event's connection had closed.
+    private func overwriters(of model: ModelEvent, in left: Exchange) -> [Int] {
+        let keys = left.request.declaredKeys { !$0.neverHasEffect && !$0.verb.isBlocking }.filter(model.writtenKeys.has)
+        return exchanges.indices.filter { index in
+            let later = exchanges[index]
+            return later.listener == left.listener && later.arrived > left.answered && later.reply != nil
+                && later.reply?.errorLine == nil
+                && later.request.declaredKeys { !$0.neverHasEffect }.contains(where: keys.contains)
+        }
     }
 
     private func event(_ action: ModelEvent.Action, _ commands: [ModelCommand], _ reply: RedisReply?) -> ModelEvent {

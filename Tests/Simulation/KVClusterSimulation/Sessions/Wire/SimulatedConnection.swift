@@ -57,6 +57,7 @@ final class SimulatedConnection: @unchecked Sendable {
     func write(_ exchanges: [(exchange: Exchange, commands: [[String]])]) {
         for (exchange, commands) in exchanges {
             stage.history.send(exchange)
+            exchange.listener = ObjectIdentifier(listener)
             if case .watch = exchange.request { watchedCount += 1 }
             exchange.watchedCount = watchedCount
             if case .transaction = exchange.request { watchedCount = 0 }
@@ -137,7 +138,9 @@ final class SimulatedConnection: @unchecked Sendable {
         if parser.isWithinReply { stage.count(.brokenReply) }
         if !isAbandoned, listener.domain.isAlive { checkCauseOfClose() }
         let now = stage.history.tick()
-        for case let exchange? in awaited { exchange.answered = now }
+        for case let exchange? in awaited {
+            (exchange.answered, exchange.isLeftBehind) = (now, isAbandoned && !stage.plan.hasFaults)
+        }
         stage.world.after(20_000) { [self] in onClose() }
     }
 

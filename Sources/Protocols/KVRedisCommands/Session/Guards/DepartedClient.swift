@@ -47,7 +47,7 @@ final class DepartedClient: SessionTransport {
         let (before, patience) = (progress, session.shared.current(\.writeTimeout))
         guard patience > .zero else { return }
         timer = ConnectionTimer(on: session.eventLoop, in: TimeAmount(patience)) { [self] in
-            guard progress == before else { return watchProgress() }
+            guard progress == before, !session.succession.isWaiting else { return watchProgress() }
             session.shared.timeouts["slow_command"]?.add()
             Self.logDrop(of: session, because: "none of them finished within resp.write_timeout")
             close()

@@ -1,0 +1,80 @@
+import KVFakeService
+import KVRequests
+import NIOEmbedded
+import Testing
+
+@testable import KVRESP
+@testable import KVRedisCommands
+
+/// If kv refuses a write for a reason of its own, the later writes to its keys must not run.
+struct RefusedWriteTests {
+    private let harness: RESPHarness
+
+    init() throws {
+        harness = try RESPHarness(limits: RequestLimits(keyBytesMax: 100, valueBytesMax: 1_000))
+        _ = try harness.call("SET", "{t}k", "1")
+    }
+
+    /// Sends a pipeline of which only the first batch fails, and returns the replies.
+    private func send(_ text: String, failingWith code: ServiceError.Code) throws -> [Substring] {
+        harness.service.hold()
+        harness.service.fail(with: ServiceError(code, "no"))
+        let early = try harness.send(text + "\r\n")
+        harness.service.fail(with: nil)
+        harness.service.release()
+        return (early + (try harness.received())).split(separator: "\r\n")
+    }
+
+    @Test(
+        arguments: [
+            "COPY {t}k {t}new", "COPY {t}k new", "APPEND {t}k x", "SUNIONSTORE {t}new {t}k", "LPOP {t}k 5",
+            "MULTI\r\nCOPY {t}k new\r\nEXEC", "EVAL \"return redis.call('COPY', KEYS[1], 'new')\" 1 {t}k", "FLUSHDB",
+        ],
+        ["DEL {t}k", "MULTI\r\nDEL {t}k\r\nEXEC", "EVAL \"return redis.call('DEL', KEYS[1])\" 1 {t}k", "FLUSHALL"]
+    )
+    func `a write behind a refused write does not run, and can be sent again`(first: String, second: String) throws {
+        #expect(try send("\(first)\r\n\(second)", failingWith: .tooLarge).last?.contains("was not run") == true)
+        #expect(try harness.pipeline("DEL {t}k") == ":1")
+    }
+
+    @Test func `only the writes that depend on the refused one are stopped, with its code`() throws {
+        let replies = try send("COPY {t}k b\r\nSET c 1\r\nMSET b 1 d 1\r\nDEL d\r\nSTRLEN {t}k", failingWith: .diskFull)
+        #expect(replies.map { $0.prefix(13) } == ["-DISKFULL no", "+OK", "-DISKFULL the", "-DISKFULL the", ":1"])
+        #expect(harness.registry.exposition().contains("reason=\"failed_write\"} 2"))
+    }
+
+    @Test(arguments: ["SET {t}k %", "MSET a % {t}k 2", "RENAME {t}k %", "MULTI\r\nINCR {t}k\r\nSET a %\r\nEXEC"])
+    func `a write behind one that the listener refuses does not run`(first: String) throws {
+        let commands = "\(first)\r\nDEL {t}k".replacing("%", with: String(repeating: "x", count: 2_000))
+        let replies = try harness.send(commands.split(separator: "\r\n").flatMap { encode(line: String($0)) })
+        #expect(replies.contains("the write was not run"))
+        #expect(try harness.pipeline("DEL {t}k") == ":1")
+    }
+
+    @Test(arguments: ["RPUSH {t}k x", "SET {t}k", "MULTI\r\nINCR {t}k\r\nNOSUCH\r\nEXEC"])
+    func `an error that Redis gives too stops no write`(first: String) throws {
+        #expect(try harness.send("\(first)\r\nDEL {t}k\r\n").hasSuffix("\r\n:1\r\n"))
+    }
+
+    @Test func `a client without replies is protected too`() throws {
+        _ = try send("CLIENT REPLY OFF\r\nCOPY {t}k new\r\nDEL {t}k", failingWith: .tooLarge)
+        #expect(harness.text("{t}k") == "1")
+    }
+
+    @Test func `plain writes to one key, and copies of different keys, share a batch`() throws {
+        let before = harness.service.counts.batches
+        _ = try harness.pipeline("INCR n", "INCR n", "RPUSH l a", "RPUSH l b", "LPOP l", "APPEND a x", "APPEND b x")
+        #expect(harness.service.counts.batches == before + 1)
+    }
+
+    @Test func `the node learns which submitted writes a refusal stops`() throws {
+        let session = try harness.channel.connection().session
+        harness.service.hold()
+        _ = try harness.pipeline("INCR a", "INCR a", "INCR b", "MSET a 1 c 1", "INCR c")
+        let tags = harness.service.lastItems.filter { !$0.joinsPrevious }.map(\.tag)
+        try #require(!session.mayStopWrites)
+        session.complete(tags[1], .failed(ServiceError(.overloaded, "no")))
+        _ = try harness.received()
+        #expect(tags.map { session.stop(write: $0)?.code } == [nil, nil, nil, .overloaded, .overloaded])
+    }
+}
