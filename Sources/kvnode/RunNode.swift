@@ -226,7 +226,7 @@ private func makeRESPServices(
     plain.followStatus(on: loop)
     var services = [RESPService(name: "resp", address: configuration.resp.listen, server: plain)]
     if let listener = configuration.respCluster.listener {
-        settings.isRedirecting = true
+        settings.role = .cluster
         services.append(RESPService(name: "resp_cluster", address: listener.listen, server: makeServer(settings)))
     }
     if let listener = configuration.respSentinel.listener {

@@ -72,7 +72,7 @@ package final class RESPServer: Sendable {
         if shared.settings.isRedirecting { followStatus(on: listener.eventLoop) }
         let address = listener.address
         shared.logger.info(
-            shared.settings.sentinel == nil ? "serving the Redis protocol" : "serving as a Redis sentinel",
+            shared.settings.role == .sentinel ? "serving as a Redis sentinel" : "serving the Redis protocol",
             metadata: .keys([.address: "\(address)"])
         )
         return address

@@ -28,16 +28,16 @@ package struct ProcessUsage: Sendable {
 package struct RESPSettings: Sendable {
     package var node: NodeID
     package var softwareVersion: String
-    /// Whether clients are redirected to the leader of a key's shard, as in Redis Cluster, instead of being proxied.
-    package var isRedirecting = false
+    /// The kind of Redis server that the listener presents; for a sentinel, use `serve(as:)`.
+    package var role = ListenerRole.standalone
     /// The consistency of a connection's reads, unless it has sent READONLY.
     package var consistency = Consistency.linearizable
     /// If a pipeline's next commands would wait more often, they are offered to the coordinator; nil if they never are.
     ///
     /// The coordinator needs three commits, and should save at least as many.
     package var pipelineWaitsMax: Int? = 6
-    /// If set, the listener is a sentinel, and serves no data.
-    package var sentinel: Sentinel?
+    /// The sentinel's state, if that is the listener's role.
+    private(set) var sentinel: Sentinel?
     /// How many bytes of commands a client may queue.
     package var queuedBytesMax = Limit.queuedCommandBytes.value
     /// The maximum total size of the arguments of a script or a collection command, in bytes.
@@ -136,12 +136,12 @@ package struct RESPSettings: Sendable {
         self.now = now
     }
 
-    /// The value of the label `transport` in the listener's metrics.
-    var transportName: String { sentinel == nil ? "resp" : "resp_sentinel" }
+    /// Whether clients are redirected to the leader of a key's shard, as in Redis Cluster, instead of being proxied.
+    package var isRedirecting: Bool { role == .cluster }
 
     /// Turns the listener into a sentinel, whose commands are all short.
     package mutating func serve(as sentinel: Sentinel) {
-        self.sentinel = sentinel
+        (role, self.sentinel) = (.sentinel, sentinel)
         commandBytesMax = unauthenticatedBytesMax
         // Turn the slow log off, because a sentinel query may deliberately wait until there is a master again.
         slowNanoseconds = 0

@@ -178,7 +178,7 @@ package final class RESPShared: Sendable {
         oversight = settings.oversight
         slowLog = SlowLog(lengthMax: settings.slowLogLengthDefault, microseconds: settings.slowLogMicrosecondsDefault)
         connectionsMax = Atomic(settings.connectionsMax)
-        let transport = settings.transportName
+        let transport = settings.role.transportName
         operations = (table.commands.map(\.name) + ["other"]).map {
             OperationMetrics(registry, transport: transport, operation: $0)
         }
@@ -234,7 +234,7 @@ package final class RESPShared: Sendable {
     /// Takes the timeouts, the slow log's threshold, and the limits on pipelines, WATCH and scripts from `changed`.
     package func follow(_ changed: RESPSettings) {
         changedSettings.withLock { $0 = changed }
-        if settings.sentinel == nil { slowNanoseconds.store(changed.slowNanoseconds, ordering: .relaxed) }
+        if settings.role != .sentinel { slowNanoseconds.store(changed.slowNanoseconds, ordering: .relaxed) }
         requestsInFlightMax.store(changed.requestsInFlightMax, ordering: .relaxed)
     }
 
@@ -356,6 +356,7 @@ package final class RESPShared: Sendable {
             (state.status, state.map) = (status, map)
             state.scanScope.follow(map, now: now)
         }
+        if settings.role == .cluster { messages.hub.relayEvents(of: map.own == nil ? map.ownSlots : nil) }
         return map
     }
 
@@ -365,8 +366,8 @@ package final class RESPShared: Sendable {
     /// Where Cluster clients reach a node.
     func address(of node: NodeID) -> ClientAddress? { registry.state.withLock { $0.addresses[node] } }
 
-    /// The latest cluster map; nil before the first refresh, and on the listener that does not redirect clients.
-    var clusterMap: ClusterMap? { settings.isRedirecting ? registry.state.withLock { $0.map } : nil }
+    /// The latest cluster map; nil before the first refresh.
+    var clusterMap: ClusterMap? { registry.state.withLock { $0.map } }
 
     /// Fetches the current cluster map.
     ///

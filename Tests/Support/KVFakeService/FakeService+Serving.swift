@@ -228,12 +228,16 @@ extension FakeService.State {
                 firstIndex: 2,
                 lastIndex: LogIndex(43 + revision),
                 logBytes: 1_000,
-                lag: leader == NodeID(1) ? [NodeID(2): 1] : [:],
+                lag: leader == NodeID(1) ? lags : [:],
                 shards: [ShardID(UInt32(place))]
             )
         }
         let peers = [2, 3].map {
-            NodeStatus.Peer(id: NodeID($0), isConnected: true, addresses: ["resp": address($0)])
+            NodeStatus.Peer(
+                id: NodeID($0),
+                isConnected: !disconnected.contains(NodeID($0)),
+                addresses: ["resp": address($0)]
+            )
         }
         var status = NodeStatus(
             node: NodeID(1),

@@ -50,6 +50,9 @@ package final class FakeService: KeyValueService {
         var leader: NodeID?
         /// The leader of each data group, starting with group 1.
         var leaders = [NodeID(1)]
+        var disconnected: Set<NodeID> = []
+        /// How many entries each follower lacks in the groups that this node leads.
+        var lags: [NodeID: UInt64] = [NodeID(2): 1]
         /// The address of each node for Redis clients.
         var address: @Sendable (UInt64) -> String = { "10.0.0.\($0):6400" }
     }
@@ -129,6 +132,12 @@ package final class FakeService: KeyValueService {
     package func divide(among leaders: [NodeID], hasCoordinator: Bool = false) {
         state.withLock { ($0.leaders, $0.hasCoordinator) = (leaders, hasCoordinator) }
     }
+
+    /// Makes `status` report that exactly these peers are not connected.
+    package func disconnect(_ nodes: Set<NodeID>) { state.withLock { $0.disconnected = nodes } }
+
+    /// Makes `status` report how many entries the followers lack.
+    package func lag(_ lags: [NodeID: UInt64]) { state.withLock { $0.lags = lags } }
 
     /// From now on the nodes announce these addresses for Redis clients.
     package func announce(_ address: @escaping @Sendable (UInt64) -> String) {

@@ -291,7 +291,7 @@ public final class KVClient: Sendable {
             let connection = try await slot.connection(isProven: !mayRepeat && slots.count > 1)
             used = connection
             if leaders.shouldAsk(index) {
-                connection.submit(LeaderCache.questions, numberedFrom: 0, to: LeaderCache.Answers(leaders, index))
+                connection.submit(LeaderCache.question, numberedFrom: 0, to: LeaderCache.Answer(leaders, index))
             }
             let reply = try await connection.send(request: request)
             guard case .error(let code, let message) = reply else { return .done(reply) }

@@ -3,7 +3,7 @@ import Synchronization
 
 /// Caches which endpoint leads each slot, so that requests need not be forwarded.
 ///
-/// When the cache is older than `lifetime`, `CLUSTER MYID` and `CLUSTER SLOTS` are pipelined before the next request.
+/// When the cache is older than `lifetime`, `KV.LEADERS` is pipelined before the next request.
 /// Endpoints are matched to leaders by node id, because advertised addresses may differ from the dialled ones. An
 /// endpoint with an unknown id gets an occasional request, to learn its id.
 ///
@@ -22,6 +22,8 @@ final class LeaderCache: Sendable {
     private struct State {
         /// The node id of each endpoint.
         var nodes: [String?]
+        /// When each endpoint was last asked.
+        var endpointsAskedAt: [ContinuousClock.Instant?]
         var failedAt: [ContinuousClock.Instant?]
         var ranges: [Range] = []
         var askedAt: ContinuousClock.Instant?
@@ -33,6 +35,11 @@ final class LeaderCache: Sendable {
         func isAside(_ index: Int, _ now: ContinuousClock.Instant) -> Bool {
             failedAt[index].map { now - $0 < LeaderCache.lifetime } ?? false
         }
+
+        /// Whether to ask an endpoint for its id; if it gave none, it is asked again after `lifetime`.
+        func isUnexplored(_ index: Int, _ now: ContinuousClock.Instant) -> Bool {
+            nodes[index] == nil && endpointsAskedAt[index].map { now - $0 >= LeaderCache.lifetime } ?? true
+        }
     }
 
     private let state: Mutex<State>
@@ -43,6 +50,7 @@ final class LeaderCache: Sendable {
         state = Mutex(
             State(
                 nodes: Array(repeating: nil, count: endpoints),
+                endpointsAskedAt: Array(repeating: nil, count: endpoints),
                 failedAt: Array(repeating: nil, count: endpoints)
             )
         )
@@ -57,24 +65,20 @@ final class LeaderCache: Sendable {
             // The leader may be an endpoint whose id is still unknown, so every eighth request tries such an endpoint.
             state.turn += 1
             guard state.turn % 8 == 1 else { return nil }
-            return state.nodes.indices.first { state.nodes[$0] == nil && !state.isAside($0, now) }
+            return state.nodes.indices.first { state.isUnexplored($0, now) && !state.isAside($0, now) }
         }
     }
 
     /// Whether the caller should refresh the cache now.
     ///
-    /// To do so, the caller sends the commands in `LeaderCache.questions` to the endpoint at `index`.
+    /// To do so, the caller sends `LeaderCache.question` to the endpoint at `index`.
     func shouldAsk(_ index: Int, now: ContinuousClock.Instant = .now) -> Bool {
         guard isUseful else { return false }
         return state.withLock { state in
             let age = state.askedAt.map { now - $0 } ?? Self.lifetime
-            let isDue =
-                state.isDoubtful || state.nodes[index] == nil ? age >= Self.questionInterval : age >= Self.lifetime
-            guard isDue || (state.nodes[index] == nil && !state.isAside(index, now)) else { return false }
-            state.askedAt = now
-            state.isDoubtful = false
-            // Store an empty id until the reply arrives, so that concurrent requests do not all ask for the node's id.
-            state.nodes[index] = state.nodes[index] ?? ""
+            let isDue = age >= (state.isDoubtful ? Self.questionInterval : Self.lifetime)
+            guard isDue || state.isUnexplored(index, now) else { return false }
+            (state.askedAt, state.endpointsAskedAt[index], state.isDoubtful) = (now, now, false)
             return true
         }
     }
@@ -88,61 +92,42 @@ final class LeaderCache: Sendable {
         }
     }
 
-    /// Records the replies to `CLUSTER MYID` and `CLUSTER SLOTS`; a missing reply is nil.
-    func learned(_ index: Int, node: String?, slots: RESPValue?) {
-        state.withLock { state in
-            // If the endpoint gave no id, do not ask again until the cache expires.
-            state.nodes[index] = node ?? ""
-            if node != nil { state.failedAt[index] = nil }
-            if let ranges = Self.ranges(slots), !ranges.isEmpty { state.ranges = ranges }
-        }
-    }
-
-    /// Parses `CLUSTER SLOTS`.
+    /// Records an endpoint's reply to `KV.LEADERS`; an error or a malformed reply changes nothing.
     ///
-    /// Each row has the first slot, the last slot, and then each node's host, port and id, leader first.
-    private static func ranges(_ reply: RESPValue?) -> [Range]? {
-        guard case .array(let rows)? = reply else { return nil }
-        return rows.compactMap { row in
+    /// The reply has the node's id, and rows with the first slot, the last slot and their leader's id.
+    func learned(_ index: Int, _ reply: RESPValue) {
+        guard case .array(let parts) = reply, parts.count >= 2, let node = parts[0].bytes,
+            case .array(let rows) = parts[1]
+        else { return }
+        let ranges = rows.compactMap { row -> Range? in
             guard case .array(let parts) = row, parts.count >= 3, case .integer(let first) = parts[0],
-                case .integer(let last) = parts[1], case .array(let leader) = parts[2], leader.count >= 3,
-                let id = leader[2].bytes, let low = UInt16(exactly: first), let high = UInt16(exactly: last),
-                low <= high
+                case .integer(let last) = parts[1], let id = parts[2].bytes, let low = UInt16(exactly: first),
+                let high = UInt16(exactly: last), low <= high
             else { return nil }
             return Range(slots: low...high, node: String(decoding: id, as: UTF8.self))
         }
+        state.withLock { state in
+            (state.nodes[index], state.failedAt[index]) = (String(decoding: node, as: UTF8.self), nil)
+            if !ranges.isEmpty { state.ranges = ranges }
+        }
     }
 
-    /// The commands that refresh the cache.
-    static let questions: RESPCommands = {
-        var commands = RESPCommands([Array("CLUSTER".utf8), Array("MYID".utf8)])
-        commands.append([Array("CLUSTER".utf8), Array("SLOTS".utf8)])
-        return commands
-    }()
+    /// The command that refreshes the cache.
+    static let question = RESPCommands([Array("KV.LEADERS".utf8)])
 
-    /// Receives an endpoint's replies to the cache refresh commands in `LeaderCache.questions`.
-    final class Answers: RESPReplySink {
+    /// Receives an endpoint's reply to `LeaderCache.question`.
+    final class Answer: RESPReplySink {
         private let cache: LeaderCache
         private let index: Int
-        private let node = Mutex<String?>(nil)
 
         init(_ cache: LeaderCache, _ index: Int) {
             self.cache = cache
             self.index = index
         }
 
-        func received(_ reply: RESPValue, for number: UInt64) {
-            if number == 0 {
-                node.withLock { $0 = reply.bytes.map { String(decoding: $0, as: UTF8.self) } }
-            } else {
-                cache.learned(index, node: node.withLock { $0 }, slots: reply)
-            }
-        }
+        func received(_ reply: RESPValue, for number: UInt64) { cache.learned(index, reply) }
 
-        func failed(_ numbers: Swift.Range<UInt64>, _ error: ClientError) {
-            cache.learned(index, node: nil, slots: nil)
-            cache.failed(index)
-        }
+        func failed(_ numbers: Swift.Range<UInt64>, _ error: ClientError) { cache.failed(index) }
 
         func paused() {}
     }

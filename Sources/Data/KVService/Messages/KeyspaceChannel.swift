@@ -17,6 +17,8 @@ package enum KeyspaceChannel {
         events[event] = (Array(event.name.utf8), flag)
     }
 
+    private static let eventsByName = Dictionary(events.map { ($1.name, $0) }) { first, _ in first }
+
     /// Visits the notifications that the flags enable for one event.
     static func notifications(
         of event: KeyEvent,
@@ -39,10 +41,25 @@ package enum KeyspaceChannel {
         of channel: UnsafeRawBufferPointer,
         message: UnsafeRawBufferPointer?
     ) -> UnsafeRawBufferPointer? {
+        guard let (isKeyspace, name) = parts(of: channel) else { return channel }
+        return isKeyspace ? name : message
+    }
+
+    /// The event that a message reports, and the key's name; nil if the message is not a notification.
+    static func event(
+        on channel: UnsafeRawBufferPointer,
+        message: UnsafeRawBufferPointer
+    ) -> (KeyEvent, key: UnsafeRawBufferPointer)? {
+        guard let (isKeyspace, name) = parts(of: channel) else { return nil }
+        return eventsByName[Array(isKeyspace ? message : name)].map { ($0, isKeyspace ? name : message) }
+    }
+
+    /// Splits a notification's channel; `name` is the key in a `__keyspace@` channel, and otherwise the event.
+    private static func parts(of channel: UnsafeRawBufferPointer) -> (isKeyspace: Bool, name: UnsafeRawBufferPointer)? {
         let isKeyspace = channel.starts(with: keyspace)
-        guard isKeyspace || channel.starts(with: keyevent) else { return channel }
+        guard isKeyspace || channel.starts(with: keyevent) else { return nil }
         let rest = channel.dropFirst(keyspace.count).drop { $0 >= UInt8(ascii: "0") && $0 <= UInt8(ascii: "9") }
-        guard rest.starts(with: separator) else { return channel }
-        return isKeyspace ? UnsafeRawBufferPointer(rebasing: rest.dropFirst(separator.count)) : message
+        guard rest.starts(with: separator) else { return nil }
+        return (isKeyspace, UnsafeRawBufferPointer(rebasing: rest.dropFirst(separator.count)))
     }
 }

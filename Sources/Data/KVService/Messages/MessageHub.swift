@@ -45,8 +45,13 @@ package final class MessageHub: Sendable {
     ///
     /// When `wake` is called, the owner must call `take` until the queue is empty. If `hasMissed` is set, the queue
     /// starts with a `restart` record.
-    package func attach(isPeer: Bool, hasMissed: Bool = false, wake: @escaping @Sendable () -> Void) -> MessageOutlet {
-        let outlet = MessageOutlet(isPeer: isPeer, wake: wake)
+    package func attach(
+        isPeer: Bool,
+        scope: MessageScope = .cluster,
+        hasMissed: Bool = false,
+        wake: @escaping @Sendable () -> Void
+    ) -> MessageOutlet {
+        let outlet = MessageOutlet(isPeer: isPeer, scope: scope, wake: wake)
         change { $0.attach(outlet, hasMissed: hasMissed) }
         return outlet
     }
@@ -125,41 +130,60 @@ package final class MessageHub: Sendable {
         change { router in for subscription in subscriptions { router.count(subscription, -1, at: outlet) } }
     }
 
-    /// The number of subscribers on all nodes.
-    package func subscriberCount(of subscription: Subscription) -> Int {
-        router.withLock { $0.index[subscription].reduce(0) { $0 + $1.count } }
+    package func subscriberCount(of subscription: Subscription, in scope: MessageScope = .cluster) -> Int {
+        router.withLock { router in
+            scope == .node
+                ? router.localCount(of: subscription) : router.index[subscription].reduce(0) { $0 + $1.count }
+        }
     }
 
-    /// The number of deliveries that a message would cause on all nodes, including those through patterns.
-    package func receiverCount(on channel: UnsafeRawBufferPointer, _ kind: Subscription.Kind) -> Int {
-        change { $0.receiverCount(on: channel, kind) }
+    /// The number of deliveries that a message would cause, including those through patterns.
+    package func receiverCount(
+        on channel: UnsafeRawBufferPointer,
+        _ kind: Subscription.Kind,
+        in scope: MessageScope
+    ) -> Int {
+        change { $0.receiverCount(on: channel, kind, in: scope) }
     }
 
-    /// The channels or patterns that have subscribers on any node, in no particular order.
-    package func names(of kind: Subscription.Kind) -> [[UInt8]] {
-        router.withLock { $0.index.subscriptions }.filter { $0.kind == kind }.map(\.name)
+    /// The channels or patterns that have subscribers, in no particular order.
+    package func names(of kind: Subscription.Kind, in scope: MessageScope) -> [[UInt8]] {
+        let (all, own) = router.withLock { router in
+            scope == .node
+                ? ([], router.outlets.filter { !$0.isPeer }.map(\.interest)) : (router.index.subscriptions, [])
+        }
+        return (all + Set(own.flatMap(\.keys))).filter { $0.kind == kind }.map(\.name)
     }
 
-    /// The number of distinct channels or patterns of this kind that have subscribers anywhere in the cluster.
-    package func nameCount(of kind: Subscription.Kind) -> Int { router.withLock { $0.index.count(of: kind) } }
+    /// The number of distinct channels or patterns of this kind that have subscribers.
+    package func nameCount(of kind: Subscription.Kind, in scope: MessageScope = .cluster) -> Int {
+        router.withLock { scope == .node ? $0.localNameCounts[kind, default: 0] : $0.index.count(of: kind) }
+    }
 
     // MARK: Messages and events
 
-    /// Queues a message for its subscribers.
+    /// Queues a message for the subscribers of all nodes, and counts those in `scope`.
     ///
     /// If a queue is congested, the publisher should call `whenSettled` and pause until it completes.
     @discardableResult
     package func publish(
         _ payload: UnsafeRawBufferPointer,
         on channel: UnsafeRawBufferPointer,
-        _ kind: Subscription.Kind
+        _ kind: Subscription.Kind,
+        counting scope: MessageScope = .cluster
     ) -> (receivers: Int, isCongested: Bool) {
         change { router in
             router.statistics.published += 1
             let receivers = router.publish(payload, on: channel, kind)
-            return (receivers, receivers > 0 && router.isCongested)
+            let counted = scope == .node ? router.receiverCount(on: channel, kind, in: scope) : receivers
+            return (counted, receivers > 0 && router.isCongested)
         }
     }
+
+    /// Sets the slots whose keyspace events also reach outlets with the scope `.node`, although peers lead them.
+    ///
+    /// A replica in a Redis Cluster reports the writes of its master in this way.
+    package func relayEvents(of slots: SlotSet?) { router.withLock { $0.relayedSlots = slots } }
 
     /// The event classes that have a subscriber on any node.
     ///

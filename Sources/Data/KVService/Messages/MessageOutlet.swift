@@ -11,6 +11,8 @@ package final class MessageOutlet: @unchecked Sendable {
     }
 
     let isPeer: Bool
+    /// The nodes whose keyspace events the outlet gets; other messages come from all nodes.
+    let scope: MessageScope
     /// Whether publishers and new subscribers wait for this outlet; if not, a backlog is dropped at the queue's limit.
     var isAwaited = true
     /// Notifies the outlet's owner that batches are ready to be taken.
@@ -31,8 +33,9 @@ package final class MessageOutlet: @unchecked Sendable {
     /// Whether the owner has been woken and is still draining the queue; cleared when the owner finds the queue empty.
     private var isAwake = false
 
-    init(isPeer: Bool, wake: @escaping @Sendable () -> Void) {
+    init(isPeer: Bool, scope: MessageScope, wake: @escaping @Sendable () -> Void) {
         self.isPeer = isPeer
+        self.scope = scope
         self.wake = wake
     }
 

@@ -13,6 +13,7 @@ struct MessageRouter {
         let channel: Subscription
         var outlets: [MessageOutlet] = []
         var subscriberCount = 0
+        var localCount = 0
     }
 
     let limits: MessageLimits
@@ -24,7 +25,10 @@ struct MessageRouter {
     var effects: [@Sendable () -> Void] = []
     private var waiters: [Waiter] = []
     private var subscriptionBytes = 0
-    private var localPatternCount = 0
+    /// The number of distinct names of each kind that have subscribers on this node.
+    private(set) var localNameCounts: [Subscription.Kind: Int] = [:]
+    /// See `MessageHub.relayEvents`.
+    var relayedSlots: SlotSet?
     /// Separate counts of the listeners for keyspace notifications and for CLIENT TRACKING.
     ///
     /// Each subscription counts once per outlet.
@@ -125,14 +129,15 @@ struct MessageRouter {
 
     // MARK: Interest
 
-    private func localCount(of subscription: Subscription) -> Int {
+    func localCount(of subscription: Subscription) -> Int {
         index[subscription].reduce(0) { $0 + ($1.member.isPeer ? 0 : $1.count) }
     }
 
     func checkRoom(for added: [Subscription]) throws(ServiceError) {
         try limits.check(
             bytes: added.reduce(subscriptionBytes) { $0 + $1.byteCount },
-            patterns: localPatternCount + added.count { $0.kind == .pattern && localCount(of: $0) == 0 }
+            patterns: localNameCounts[.pattern, default: 0]
+                + added.count { $0.kind == .pattern && localCount(of: $0) == 0 }
         )
     }
 
@@ -142,7 +147,7 @@ struct MessageRouter {
         set(outlet.interest[subscription, default: 0] + change, of: outlet, for: subscription)
         subscriptionBytes += change * subscription.byteCount
         statistics.subscriptions[subscription.kind, default: 0] += change
-        if subscription.kind == .pattern, before == 0 || before + change == 0 { localPatternCount += change }
+        if before == 0 || before + change == 0 { localNameCounts[subscription.kind, default: 0] += change }
         tellPeers(.interest(subscription, count: before + change))
     }
 
@@ -167,17 +172,38 @@ struct MessageRouter {
         _ payload: UnsafeRawBufferPointer,
         on channel: UnsafeRawBufferPointer,
         _ kind: Subscription.Kind,
-        toPeers: Bool = true
+        isFromPeer: Bool = false
     ) -> Int {
         let route = route(for: channel, kind)
-        for outlet in route.outlets where toPeers || !outlet.isPeer {
+        for outlet in route.outlets {
+            if isFromPeer, outlet.isPeer || outlet.scope == .node && isPeersEvent(payload, on: channel, kind) {
+                continue
+            }
             send(.message(kind, channel: channel, payload: payload), to: outlet)
         }
         return route.subscriberCount
     }
 
-    mutating func receiverCount(on channel: UnsafeRawBufferPointer, _ kind: Subscription.Kind) -> Int {
-        route(for: channel, kind).subscriberCount
+    /// Whether a peer's message is a keyspace event that this node would not report in a Redis Cluster.
+    private func isPeersEvent(
+        _ payload: UnsafeRawBufferPointer,
+        on channel: UnsafeRawBufferPointer,
+        _ kind: Subscription.Kind
+    ) -> Bool {
+        guard kind == .channel, let (event, key) = KeyspaceChannel.event(on: channel, message: payload) else {
+            return false
+        }
+        // Only a master reports why it has removed a key.
+        return event == .expired || event == .evicted || relayedSlots?.contains(Array(key)) != true
+    }
+
+    mutating func receiverCount(
+        on channel: UnsafeRawBufferPointer,
+        _ kind: Subscription.Kind,
+        in scope: MessageScope
+    ) -> Int {
+        let route = route(for: channel, kind)
+        return scope == .node ? route.localCount : route.subscriberCount
     }
 
     private mutating func route(for channel: UnsafeRawBufferPointer, _ kind: Subscription.Kind) -> Route {
@@ -186,6 +212,7 @@ struct MessageRouter {
         index.visit(route.channel) { _, shares in
             for share in shares {
                 route.subscriberCount += share.count
+                if !share.member.isPeer { route.localCount += share.count }
                 if !route.outlets.contains(where: { $0 === share.member }) { route.outlets.append(share.member) }
             }
         }
@@ -228,7 +255,7 @@ struct MessageRouter {
     mutating func receive(_ record: MessageRecord, from peer: MessageOutlet) {
         switch record {
         case .message(let kind, let channel, let payload):
-            publish(payload, on: channel, kind, toPeers: false)
+            publish(payload, on: channel, kind, isFromPeer: true)
         case .interest(let subscription, let count): set(count, of: peer, for: subscription)
         case .changed, .allChanged: tellLocalTrackers(record)
         case .setting(let new): adopt(new)

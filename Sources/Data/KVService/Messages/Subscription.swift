@@ -39,6 +39,13 @@ package struct Subscription: Hashable, Sendable {
     }
 }
 
+/// The nodes that a count of subscribers covers, or whose keyspace events a subscriber gets.
+package enum MessageScope: Sendable {
+    case cluster
+    /// Only this node, as in Redis Cluster, whose clients add up the nodes.
+    case node
+}
+
 extension GlobPattern {
     /// Whether the pattern could match a name that starts with `other`, judging only by the pattern's literal prefix.
     package func mayMatch(prefix other: [UInt8]) -> Bool { prefix.starts(with: other) || other.starts(with: prefix) }

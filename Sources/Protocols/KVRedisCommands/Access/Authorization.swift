@@ -48,7 +48,7 @@ struct Authorization: SessionPart {
         case .locked: state = State(generation: generation, role: .locked)
         case .limited(let principal):
             // Selectors apply only to the store's commands. On a sentinel listener, any user may run any command.
-            let permit = shared.settings.sentinel == nil ? principal.permit : nil
+            let permit = shared.settings.role != .sentinel ? principal.permit : nil
             state = State(generation: generation, role: permit == nil ? .grants : .selectors, permit: permit)
         }
     }

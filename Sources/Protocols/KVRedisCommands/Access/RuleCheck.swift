@@ -27,7 +27,7 @@ final class RuleCheck: Sendable {
     /// kv's clients send these commands, which are allowed unless a rule names them.
     ///
     /// They only wrap or prepare other commands, which get their own check.
-    private static let implied: Set = ["kv.session", "kv.storedkeys"]
+    private static let implied: Set = ["kv.session", "kv.storedkeys", "kv.leaders"]
 
     /// Every command, each followed by its subcommands.
     let catalog: CommandCatalog

@@ -94,6 +94,11 @@ struct ClusterMap: Sendable {
         }
     }
 
+    /// The ranges of slots that have a known leader, in ascending order.
+    var ledRanges: [(range: ClosedRange<Int>, master: Master)] {
+        masters.flatMap { master in master.ranges.map { ($0, master) } }.ordered { $0.0.lowerBound < $1.0.lowerBound }
+    }
+
     /// How many slots have a known leader.
     var ledSlotCount: Int { masters.flatMap(\.ranges).reduce(0) { $0 + $1.count } }
 
@@ -131,7 +136,7 @@ struct ClusterMap: Sendable {
 
     /// CLUSTER INFO.
     var information: String {
-        let assigned = ledSlotCount
+        let assigned = ledRanges.reduce(0) { $0 + ($1.master.node.isConnected ? $1.range.count : 0) }
         let epoch = (status.groups.map(\.term) + status.locations.map(\.term)).max() ?? 0
         return [
             "cluster_enabled:1", "cluster_state:\(assigned == Slot.count ? "ok" : "fail")",
@@ -146,36 +151,23 @@ struct ClusterMap: Sendable {
         ].map { $0 + "\r\n" }.joined()
     }
 
-    /// CLUSTER NODES.
-    var nodeLines: String {
-        nodes.map { node in
-            let own = masters.first { $0.node.id == node.id }
-            let flags = (node.id == ownID ? "myself," : "") + (own == nil ? "slave" : "master")
-            let ranges = (own?.ranges ?? []).map {
-                $0.count == 1 ? " \($0.lowerBound)" : " \($0.lowerBound)-\($0.upperBound)"
-            }
-            return "\(id(of: node.id)) \(node.address)@0 \(flags) \(master(of: node.id).map { id(of: $0.id) } ?? "-")"
-                + " 0 0 0 \(node.isConnected ? "connected" : "disconnected")\(ranges.joined())\n"
-        }.joined()
+    /// A node's line in CLUSTER NODES and CLUSTER REPLICAS.
+    func line(of node: Node) -> String {
+        let own = masters.first { $0.node.id == node.id }
+        let flags = (node.id == ownID ? "myself," : "") + (own == nil ? "slave" : "master")
+        let ranges = (own?.ranges ?? []).map {
+            $0.count == 1 ? " \($0.lowerBound)" : " \($0.lowerBound)-\($0.upperBound)"
+        }
+        return "\(id(of: node.id)) \(node.address)@0 \(flags)\(node.isConnected ? "" : ",\(failureFlag)")"
+            + " \(master(of: node.id).map { id(of: $0.id) } ?? "-")"
+            + " 0 0 0 \(node.isConnected ? "connected" : "disconnected")\(ranges.joined())"
     }
 
-    /// The section `replication` of INFO, without the lines for groups.
-    var replication: [(String, String)] {
-        if let own {
-            let replicas = own.replicas.filter(\.isConnected)
-            return [("role", "master"), ("connected_slaves", String(replicas.count))]
-                + replicas.enumerated().map { number, node in
-                    ("slave\(number)", "ip=\(node.address.host),port=\(node.address.port),state=online,offset=0,lag=0")
-                }
-        }
-        guard let master = master(of: ownID) else {
-            return [("role", "slave"), ("master_link_status", "down"), ("connected_slaves", "0")]
-        }
-        return [
-            ("role", "slave"), ("master_host", master.address.host), ("master_port", String(master.address.port)),
-            ("master_link_status", master.isConnected ? "up" : "down"), ("master_last_io_seconds_ago", "0"),
-            ("master_sync_in_progress", "0"), ("slave_priority", "100"), ("slave_read_only", "1"),
-            ("connected_slaves", "0"),
-        ]
+    /// The flag of unreachable nodes.
+    ///
+    /// A node that reaches no majority may be cut off itself. As in Redis, it then only suspects the others.
+    private var failureFlag: String {
+        let peers = status.advertisedPeers
+        return 2 * (peers.count(where: \.isConnected) + 1) > peers.count + 1 ? "fail" : "fail?"
     }
 }

@@ -138,7 +138,7 @@ struct Command: Sendable {
             // The commands of a script bypass the dispatcher, but handlers rely on its check of the subcommand.
             command.nestedHandler = { [self] (session, arguments) throws(RESPError) in
                 let part = arguments.count > 1 ? indexOfSubcommand(arguments[1]) : nil
-                if let error = refusal(ofSubcommand: part, in: arguments, session.shared.table) { throw error }
+                if let error = refusal(ofSubcommand: part, in: arguments, session) { throw error }
                 try nestedHandler(session, arguments)
             }
         }
@@ -168,11 +168,13 @@ struct Command: Sendable {
     }
 
     /// The error for a subcommand that is unknown or has the wrong arity; `index` comes from `indexOfSubcommand`.
-    func refusal(ofSubcommand index: Int?, in arguments: Arguments, _ table: CommandTable) -> RESPError? {
+    func refusal(ofSubcommand index: Int?, in arguments: Arguments, _ session: RedisSession) -> RESPError? {
         guard arguments.count > 1 else { return nil }
         guard let found = index.map({ subcommands[$0] }) else {
             let word = String(decoding: arguments[1].prefix(32), as: UTF8.self).lowercased()
-            if let line = table.refusalLine("\(name)|\(word)") { return .own(line) }
+            if let line = session.table.refusalLine("\(name)|\(word)") {
+                return (name == "cluster" ? session.role.refusalOfClusterCommand(arguments) : nil) ?? .own(line)
+            }
             let asked = String(decoding: arguments[1].prefix(128), as: UTF8.self)
             return .own("ERR unknown subcommand '\(asked)'. Try \(name.uppercased()) HELP.")
         }

@@ -6,7 +6,7 @@ struct CommandGroup: Sendable {
     static let all: [CommandGroup] = [
         .string, .hash, .list, .set, .sortedSet, .blockingList, .blockingSortedSet, .bitmap, .hyperLogLog, .geo,
         .stream, .generic, .connection, .server, .transactions, .session, .changes,
-        .cluster, .pubSub, .scripting, .dump, .acl, .inspection, .repair,
+        .cluster, .pubSub, .scripting, .dump, .acl, .inspection, .repair, .leaders,
     ]
 
     let commands: [Command]

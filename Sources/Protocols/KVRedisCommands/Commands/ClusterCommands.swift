@@ -18,7 +18,7 @@ private let entries: [Command] = [
     ) { (session, arguments) throws(RESPError) in
         try ClusterCommands(session: session).cluster(arguments)
     }.nested { (session, arguments) throws(RESPError) in
-        guard arguments.matches(1, "KEYSLOT") else {
+        guard arguments.matches(1, "KEYSLOT") || session.role != .cluster else {
             throw .own("ERR This Redis command is not allowed from script: of CLUSTER, only KEYSLOT is")
         }
         try ClusterCommands(session: session).cluster(arguments)
@@ -49,8 +49,11 @@ private let clusterSubcommands: [Subcommand] = [
     Subcommand("keyslot", 3, "KEYSLOT key", "Returns the slot of a key."),
     Subcommand("links", 2, "LINKS", "Returns an empty list, because there is no cluster bus."),
     Subcommand("myid", 2, "MYID", "Returns this node's id."),
+    Subcommand("myshardid", 2, "MYSHARDID", "Returns the id of this node's master, or its own if it is a master."),
     Subcommand("nodes", 2, "NODES", "Lists the nodes; use kvctl to change members and slots."),
+    Subcommand("replicas", 3, "REPLICAS node-id", "Lists the replicas of a master."),
     Subcommand("shards", 2, "SHARDS", "Lists each master with its slots and replicas."),
+    Subcommand("slaves", 3, "SLAVES node-id", "Same as REPLICAS."),
     Subcommand("slots", 2, "SLOTS", "Lists each slot range with its nodes."),
     .help,
 ]
@@ -64,7 +67,6 @@ private let refusals: [RefusedCommands] = [
     ),
     RefusedCommands(of: "cluster", "failover", "use kvctl member transfer-leader to change the leader"),
     RefusedCommands(of: "cluster", "replicate", "the cluster places replicas automatically"),
-    RefusedCommands(of: "cluster", "replicas slaves", "see CLUSTER NODES"),
     RefusedCommands(
         of: "cluster",
         "count-failure-reports slot-stats",
@@ -83,6 +85,7 @@ struct ClusterCommands: CommandHandlers {
     let session: RedisSession
 
     fileprivate func cluster(_ arguments: Arguments) throws(RESPError) {
+        if let refusal = session.role.refusalOfClusterCommand(arguments) { throw refusal }
         if isHelp(arguments) { return }
         if arguments.matches(1, "KEYSLOT") {
             let slot = Slot(key: arguments[2])
@@ -92,7 +95,13 @@ struct ClusterCommands: CommandHandlers {
         } else if arguments.matches(1, "SHARDS") {
             answer { output, map, isRESP3 in output.writeShards(map, isRESP3: isRESP3) }
         } else if arguments.matches(1, "NODES") {
-            answer { output, map, isRESP3 in output.writeText(map.nodeLines, isRESP3: isRESP3) }
+            answer { output, map, isRESP3 in
+                output.writeText(map.nodes.map { map.line(of: $0) + "\n" }.joined(), isRESP3: isRESP3)
+            }
+        } else if arguments.matches(1, "REPLICAS") || arguments.matches(1, "SLAVES") {
+            listReplicas(of: arguments.shown(2, bytesMax: 128))
+        } else if arguments.matches(1, "MYSHARDID") {
+            answer { output, map, _ in output.writeBulk(map.id(of: map.master(of: map.ownID)?.id ?? map.ownID)) }
         } else if arguments.matches(1, "INFO") {
             answer { output, map, isRESP3 in output.writeText(map.information, isRESP3: isRESP3) }
         } else if arguments.matches(1, "MYID") {
@@ -115,18 +124,42 @@ struct ClusterCommands: CommandHandlers {
         return Slot(rawValue: UInt16(number))
     }
 
-    private func answer(_ write: @escaping @Sendable (inout ByteBuffer, ClusterMap, Bool) -> Void) {
+    /// Replies once the current cluster map is known.
+    func answer(_ write: @escaping @Sendable (inout ByteBuffer, ClusterMap, Bool) -> Void) {
         let sequence = expectCustom()
         shared.findMap(on: loop.eventLoop) { map in
             finish(sequence) { output, isRESP3 in write(&output, map, isRESP3) }
         }
     }
 
+    private func listReplicas(of id: String) {
+        let sequence = expectCustom()
+        shared.findMap(on: loop.eventLoop) { map in
+            guard let master = map.masters.first(where: { map.id(of: $0.node.id) == id }) else {
+                let isKnown = map.nodes.contains { map.id(of: $0.id) == id }
+                let line = isKnown ? "ERR The specified node is not a master" : "ERR Unknown node \(id)"
+                return finish(sequence, .failed) { output, _ in output.writeError(line) }
+            }
+            finish(sequence) { output, _ in output.writeBulks(master.replicas.map { Array(map.line(of: $0).utf8) }) }
+        }
+    }
+
     /// Lists the keys in a slot, or counts them if `limit` is nil.
     ///
-    /// This scans the slot's whole shard, because keys are not sorted by slot.
+    /// This scans the slot's whole shard, because keys are not sorted by slot. As for DBSIZE, a node has no keys in
+    /// the slots of other masters.
     private func keysInSlot(_ slot: Slot, limit: Int?) throws(RESPError) {
         let sequence = expectCustom()
+        shared.findScope { own in
+            guard own?.overlaps(Int(slot.rawValue)..<Int(slot.rawValue) + 1) == false else {
+                return session.onLoop { scan(slot, limit: limit, sequence) }
+            }
+            finish(sequence) { output, _ in if limit == nil { output.writeNumber(0) } else { output.writeArrayHead(0) }
+            }
+        }
+    }
+
+    private func scan(_ slot: Slot, limit: Int?, _ sequence: UInt64) {
         let limit = limit.map { min($0, shared.settings.keysMax) }
         var keys: [[UInt8]] = []
         var count: Int64 = 0
@@ -150,14 +183,16 @@ struct ClusterCommands: CommandHandlers {
         replyOK()
     }
 
-    fileprivate func asking(_ arguments: Arguments) throws(RESPError) { replyOK() }
+    fileprivate func asking(_ arguments: Arguments) throws(RESPError) {
+        if let refusal = session.role.refusalOfClusterCommand(arguments) { throw refusal }
+        replyOK()
+    }
 }
 
 extension ByteBuffer {
     /// CLUSTER SLOTS: for each range of slots, the master and then its replicas.
     fileprivate mutating func writeSlots(_ map: ClusterMap, isRESP3: Bool) {
-        let rows = map.masters.flatMap { master in master.ranges.map { ($0, master) } }
-            .ordered { $0.0.lowerBound < $1.0.lowerBound }
+        let rows = map.ledRanges
         writeArrayHead(rows.count)
         for (range, master) in rows {
             let nodes = [master.node] + map.replicas(of: master, holding: range)

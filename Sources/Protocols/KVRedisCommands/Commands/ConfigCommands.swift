@@ -120,21 +120,24 @@ struct ConfigCommands: CommandHandlers {
     func configuration(asked: [String] = []) -> [(String, String)] {
         let limit = shared.oversight.dataLimit
         let limits = EvictionSettings.values(limit.eviction.rules, nodeBytesMax: limit.nodeBytesMax, asked: asked)
-        return [
+        let master = session.role.replication(in: shared.clusterMap).replicaOf
+        let own: [(String, String)] = [
             ("appendfsync", "always"), ("appendonly", "yes"), ("bind", info.localHost),
-            ("cluster-enabled", shared.settings.isRedirecting ? "yes" : "no"), ("daemonize", "no"),
-            ("databases", String(shared.settings.isRedirecting ? 1 : Database.count)),
+            ("cluster-enabled", session.role == .cluster ? "yes" : "no"), ("daemonize", "no"),
+            ("cluster-require-full-coverage", "no"),
+            ("databases", String(session.role.databases.count)),
             ("maxclients", String(shared.connectionsMax.load(ordering: .relaxed))),
             (ClientMemoryLimit.setting, shared.oversight.clientMemory.text),
             (ReplicaMinimum.setting, String(shared.oversight.replicas.count)),
             ("maxmemory-samples", "5"),
-            ("port", info.localPort), ("replicaof", ""), ("slaveof", ""),
+            ("port", info.localPort), ("replicaof", master), ("slaveof", master),
             ("proto-max-bulk-len", String(shared.limits.stringBytesMax)), ("save", ""),
             ("slowlog-log-slower-than", String(shared.slowLog.thresholdMicroseconds)),
             ("slowlog-max-len", String(shared.slowLog.lengthMax)),
             ("tcp-keepalive", String(shared.settings.keepAliveDelay.components.seconds)),
             ("timeout", String(shared.current(\.idleTimeout).components.seconds)),
-        ] + limits + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
+        ]
+        return own + limits + shared.packing.values + messageSettings + shared.oversight.busy.settingValues
     }
 
     /// CONFIG SET: changes settings of this node until it restarts, or the cluster's eviction rules.

@@ -252,7 +252,7 @@ struct ConnectionCommands: CommandHandlers {
             names.isRESP3 = isRESP3
             if let name { names.name = name }
         }
-        let isSentinel = shared.settings.sentinel != nil
+        let isSentinel = session.role == .sentinel
         output.writeMapHead(isSentinel ? 6 : 7, isRESP3: isRESP3)
         output.writeBulk("server")
         output.writeBulk("redis")
@@ -263,11 +263,10 @@ struct ConnectionCommands: CommandHandlers {
         output.writeBulk("id")
         output.writeNumber(Int64(clamping: info.id))
         output.writeBulk("mode")
-        output.writeBulk(isSentinel ? "sentinel" : shared.settings.isRedirecting ? "cluster" : "standalone")
+        output.writeBulk(session.role.mode)
         if !isSentinel {
             output.writeBulk("role")
-            // Redis uses the role name "replica" in the HELLO reply, but "slave" everywhere else.
-            output.writeBulk(shared.clusterMap.map { $0.own == nil } == true ? "replica" : "master")
+            output.writeBulk(session.role.replication(in: shared.clusterMap).roleInHello)
         }
         output.writeBulk("modules")
         output.writeArrayHead(0)

@@ -160,11 +160,23 @@ private let entries: [Command] = [
         [.readOnly, .alone, .allowedInScripts],
         categories: [.connection, .blocking],
         routing: .allShards(.min),
-        "Waits for earlier writes; a majority has them."
+        "Counts the followers that have the earlier writes."
     ) { (session, arguments) throws(RESPError) in
-        try GenericCommands(session: session).wait(arguments)
+        try WaitCommands(session: session).wait(arguments)
     }.nested { (session, arguments) throws(RESPError) in
-        try GenericCommands(session: session).waitInScript(arguments)
+        try WaitCommands(session: session).wait(arguments, isNested: true)
+    },
+    Command(
+        "waitaof",
+        4,
+        [.readOnly, .alone, .allowedInScripts],
+        categories: [.connection, .blocking],
+        routing: .allShards(.min),
+        "Counts the disks that have the earlier writes."
+    ) { (session, arguments) throws(RESPError) in
+        try WaitCommands(session: session).waitForDisks(arguments)
+    }.nested { (session, arguments) throws(RESPError) in
+        try WaitCommands(session: session).waitForDisks(arguments, isNested: true)
     },
 ]
 
@@ -189,11 +201,7 @@ private let objectSubcommands: [Subcommand] = [
 ]
 
 private let refusals: [RefusedCommands] = [
-    RefusedCommands("migrate", "use kvctl export and kvctl import to copy keys to another cluster"),
-    RefusedCommands(
-        "waitaof",
-        "every acknowledged write is already on a majority's disks"
-    ),
+    RefusedCommands("migrate", "use kvctl export and kvctl import to copy keys to another cluster")
 ]
 
 // MARK: Handlers
@@ -364,33 +372,9 @@ struct GenericCommands: CommandHandlers {
         }
     }
 
-    /// WAIT inside a script returns 0, because the script's writes have not been replicated yet.
-    fileprivate func waitInScript(_ arguments: Arguments) throws(RESPError) {
-        _ = try arguments.integer(1)
-        _ = try arguments.timeout(2)
-        reply { output, _ in output.writeNumber(0) }
-    }
-
-    /// Handles WAIT by replying with the number of followers that are needed for a quorum.
-    ///
-    /// Every acknowledged write has already reached that many followers.
-    fileprivate func wait(_ arguments: Arguments) throws(RESPError) {
-        _ = try arguments.integer(1)
-        _ = try arguments.timeout(2)
-
-        let sequence = expectCustom()
-        shared.service.status { status in
-            // The client may have written to any group, so use the group with the fewest voters.
-            let owners = Set(status.slotRanges.map(\.group.description))
-            let voters = status.locations.filter { owners.contains($0.id) }.map(\.voterCount).min()
-            let nodes = voters ?? status.peers.count + 1
-            finish(sequence) { output, _ in output.writeNumber(Int64(nodes / 2)) }
-        }
-    }
-
     /// MOVE key db.
     func move(_ arguments: Arguments) throws(RESPError) {
-        guard !shared.settings.isRedirecting else { throw .own("ERR MOVE is not allowed in cluster mode") }
+        guard session.role != .cluster else { throw .own("ERR MOVE is not allowed in cluster mode") }
         let target = try session.databases.namedDatabase(arguments, 2, refusal: "MOVE")
         try transfer(try key(arguments, 1), as: arguments[1], to: target, .onlyIfAbsent)
     }

@@ -28,7 +28,7 @@ private let entries: [Command] = [
         -2,
         [.loading, .allowedInScripts],
         subcommands: subcommands,
-        "Describes the subscriptions on all nodes."
+        "Describes the subscriptions."
     ) { (session, arguments) throws(RESPError) in
         try PubSubCommands(session: session).describeSubscriptions(arguments)
     },
@@ -74,6 +74,8 @@ private func publishing(_ name: String, _ kind: Subscription.Kind, _ summary: St
 struct PubSubCommands: CommandHandlers {
     let session: RedisSession
 
+    private var scope: MessageScope { session.role.messageScope }
+
     private func checkMessage(_ arguments: Arguments) throws(RESPError) {
         try session.subscriber.checkLength(ofChannel: arguments[1])
         // A user with ACL selectors needs no check here, because the channel was checked before the handler ran.
@@ -93,14 +95,14 @@ struct PubSubCommands: CommandHandlers {
         session.destination.afterFirstCommit {
             channel.withUnsafeBytes { name in payload.withUnsafeBytes { _ = hub.publish($0, on: name, kind) } }
         }
-        return reply { output, _ in output.writeNumber(Int64(hub.receiverCount(on: arguments[1], kind))) }
+        return reply { output, _ in output.writeNumber(Int64(hub.receiverCount(on: arguments[1], kind, in: scope))) }
     }
 
     fileprivate func publish(_ kind: Subscription.Kind, _ arguments: Arguments) throws(RESPError) {
         try checkMessage(arguments)
         guard !session.pipeline.isBusy else { return publishInTurn(Array(arguments[2]), on: Array(arguments[1]), kind) }
         let hub = shared.messages.hub
-        let (count, isCongested) = hub.publish(arguments[2], on: arguments[1], kind)
+        let (count, isCongested) = hub.publish(arguments[2], on: arguments[1], kind, counting: scope)
         guard isCongested else { return reply { output, _ in output.writeNumber(Int64(count)) } }
         session.subscriber.replyWhenSettled { output, _ in output.writeNumber(Int64(count)) }
     }
@@ -110,7 +112,7 @@ struct PubSubCommands: CommandHandlers {
             .message {
                 let hub = shared.messages.hub
                 let (count, isCongested) = channel.withUnsafeBytes { name in
-                    payload.withUnsafeBytes { hub.publish($0, on: name, kind) }
+                    payload.withUnsafeBytes { hub.publish($0, on: name, kind, counting: scope) }
                 }
                 let answer: @Sendable () -> Void = { session.replies.answer(number) { $0.writeNumber(Int64(count)) } }
                 if isCongested { hub.whenSettled { loop.eventLoop.execute(answer) } } else { answer() }
@@ -123,7 +125,7 @@ struct PubSubCommands: CommandHandlers {
         if isHelp(arguments) { return }
         let hub = shared.messages.hub
         if arguments.matches(1, "NUMPAT") {
-            return reply { output, _ in output.writeNumber(Int64(hub.nameCount(of: .pattern))) }
+            return reply { output, _ in output.writeNumber(Int64(hub.nameCount(of: .pattern, in: scope))) }
         }
         let isSharded = arguments.matches(1, "SHARDNUMSUB") || arguments.matches(1, "SHARDCHANNELS")
         let kind: Subscription.Kind = isSharded ? .shardChannel : .channel
@@ -137,7 +139,7 @@ struct PubSubCommands: CommandHandlers {
                 output.writeBulk(name)
                 output.writeNumber(
                     session.subscriber.maySee(channel: name)
-                        ? Int64(hub.subscriberCount(of: .init(kind, Array(name)))) : 0
+                        ? Int64(hub.subscriberCount(of: .init(kind, Array(name)), in: scope)) : 0
                 )
             }
         }
@@ -150,7 +152,7 @@ struct PubSubCommands: CommandHandlers {
             )
         }
         let pattern = arguments.count == 3 ? try GlobPattern(argument: Array(arguments[2])) : nil
-        let names = shared.messages.hub.names(of: kind).filter { name in
+        let names = shared.messages.hub.names(of: kind, in: scope).filter { name in
             pattern?.matches(name) != false && name.withUnsafeBytes { session.subscriber.maySee(channel: $0) }
         }
         reply { output, _ in output.writeBulks(names.ordered { $0.lexicographicallyPrecedes($1) }) }

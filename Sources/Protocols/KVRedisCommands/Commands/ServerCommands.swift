@@ -193,22 +193,17 @@ struct ServerCommands: CommandHandlers {
     fileprivate func showInfo(_ arguments: Arguments) throws(RESPError) {
         let sections = InfoWriter.sections(in: arguments)
         let sequence = expectCustom()
-        let shared = shared
+        let (shared, role) = (shared, session.role)
         shared.service.status { status in
             let map = shared.note(status)
-            let writer = InfoWriter(
-                status: status,
-                map: shared.settings.isRedirecting ? map : nil,
-                shared: shared,
-                port: info.localPort
-            )
+            let writer = InfoWriter(status: status, role: role, map: map, shared: shared, port: info.localPort)
             // If counting fails, the keyspace section stays empty; the metrics show the reason.
             let answer: KeyCount.Answer = { keys in
                 let text = writer.text(sections, keys: keys)
                 finish(sequence) { output, isRESP3 in output.writeText(text, isRESP3: isRESP3) }
             }
             // Count only this node's slots, as DBSIZE does, because Redis Cluster tools add up the masters' counts.
-            let slots = shared.settings.isRedirecting ? map.ownSlots : nil
+            let slots = role.slots(in: map)
             if sections.contains("keyspace") {
                 service.census(.stale, of: nil, in: slots, for: session.interest(in: sequence << 20)) {
                     answer(try? $0.get())
@@ -222,34 +217,9 @@ struct ServerCommands: CommandHandlers {
         }
     }
 
-    /// Runs the ROLE command.
-    ///
-    /// Every node accepts writes, so every node normally reports itself as a master. On the Redis Cluster listener,
-    /// only leaders report themselves as masters.
     fileprivate func role(_ arguments: Arguments) throws(RESPError) {
-        let map = shared.clusterMap
-        reply { output, _ in
-            if let map, map.own == nil {
-                let master = map.master(of: map.ownID)
-                output.writeArrayHead(5)
-                output.writeBulk("slave")
-                output.writeBulk(master?.address.host ?? "")
-                output.writeNumber(Int64(master?.address.port ?? 0))
-                output.writeBulk(master?.isConnected == true ? "connected" : "connect")
-                return output.writeNumber(0)
-            }
-            let replicas = map?.own?.replicas.filter(\.isConnected) ?? []
-            output.writeArrayHead(3)
-            output.writeBulk("master")
-            output.writeNumber(0)
-            output.writeArrayHead(replicas.count)
-            for replica in replicas {
-                output.writeArrayHead(3)
-                output.writeBulk(replica.address.host)
-                output.writeBulk(String(replica.address.port))
-                output.writeBulk("0")
-            }
-        }
+        let replication = session.role.replication(in: shared.clusterMap)
+        reply { output, _ in replication.writeRole(to: &output) }
     }
 
     fileprivate func countKeys(_ arguments: Arguments) throws(RESPError) {

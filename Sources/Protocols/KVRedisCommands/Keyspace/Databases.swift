@@ -116,7 +116,7 @@ struct Databases: CommandHandlers {
     /// The cluster listener allows only 0; `refusal` is the command name to show in that error.
     func namedDatabase(_ arguments: Arguments, _ index: Int, refusal: String) throws(RESPError) -> Database {
         let number = try arguments.databaseIndex(index)
-        guard number == 0 || !shared.settings.isRedirecting else {
+        guard number == 0 || session.role != .cluster else {
             throw .own("ERR \(refusal) is not allowed in cluster mode")
         }
         guard let database = Database(number) else { throw .own("ERR DB index is out of range") }

@@ -48,7 +48,7 @@ final class LoopSubscribers: @unchecked Sendable {
 
     init(_ eventLoop: any EventLoop, _ center: MessageCenter) {
         let waker = Waker()
-        let outlet = center.hub.attach(isPeer: false) {
+        let outlet = center.hub.attach(isPeer: false, scope: center.scope) {
             eventLoop.executeFairly(.pushes) { waker.subscribers?.drain() }
         }
         self.eventLoop = eventLoop

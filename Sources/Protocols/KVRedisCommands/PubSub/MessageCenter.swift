@@ -8,6 +8,7 @@ final class MessageCenter: Sendable {
     let hub: MessageHub
     /// Whether every user may read every channel, as on a sentinel, whose channels carry only addresses.
     let isPublic: Bool
+    let scope: MessageScope
     let tracking: TrackingTotals
     let delivered: Counter
     let invalidations: Counter
@@ -20,15 +21,15 @@ final class MessageCenter: Sendable {
 
     init(_ hub: MessageHub, _ settings: RESPSettings, _ registry: MetricRegistry) {
         self.hub = hub
-        isPublic = settings.sentinel != nil
+        (isPublic, scope) = (settings.role == .sentinel, settings.role.messageScope)
         tracking = TrackingTotals(settings, registry.gauge(.trackedKeys))
         delivered = registry.counter(.messagesDeliveredTotal)
         invalidations = registry.counter(.invalidationsTotal)
-        slowSubscribers = registry.counter(.rejectedTotal, settings.transportName, "slow_subscriber")
-        cutOffClients = registry.counter(.rejectedTotal, settings.transportName, "cut_off")
-        revokedClients = registry.counter(.rejectedTotal, settings.transportName, "revoked")
+        slowSubscribers = registry.counter(.rejectedTotal, settings.role.transportName, "slow_subscriber")
+        cutOffClients = registry.counter(.rejectedTotal, settings.role.transportName, "cut_off")
+        revokedClients = registry.counter(.rejectedTotal, settings.role.transportName, "revoked")
         // These metrics describe the node's hub, which a sentinel does not use.
-        guard settings.sentinel == nil else { return }
+        guard settings.role != .sentinel else { return }
         registry.collect { registry in
             let statistics = hub.statistics
             for (kind, label) in [
@@ -60,12 +61,13 @@ final class MessageCenter: Sendable {
         ]
     }
 
-    /// The lines of INFO's section `stats`; channels and patterns are those of the whole cluster.
-    var statisticLines: [(String, String)] {
+    /// The lines of INFO's section `stats`, with the channels and patterns of the nodes in `scope`.
+    func statisticLines(in scope: MessageScope) -> [(String, String)] {
         let totals = tracking.current
         return [
-            ("pubsub_channels", hub.nameCount(of: .channel)), ("pubsub_patterns", hub.nameCount(of: .pattern)),
-            ("pubsubshard_channels", hub.nameCount(of: .shardChannel)), ("tracking_total_keys", totals.keys),
+            ("pubsub_channels", hub.nameCount(of: .channel, in: scope)),
+            ("pubsub_patterns", hub.nameCount(of: .pattern, in: scope)),
+            ("pubsubshard_channels", hub.nameCount(of: .shardChannel, in: scope)), ("tracking_total_keys", totals.keys),
             ("tracking_total_items", totals.items), ("tracking_total_prefixes", totals.prefixes),
         ].map { ($0, String($1)) }
     }

@@ -35,7 +35,7 @@ struct ScriptInfo: SessionPart {
         }
         // A script at the leader has no connection, and so no port.
         let port = session.info.localAddress.isEmpty ? "0" : session.info.localPort
-        let writer = InfoWriter(status: status, map: shared.clusterMap, shared: shared, port: port)
+        let writer = InfoWriter(status: status, role: session.role, map: shared.clusterMap, shared: shared, port: port)
         output.writeText(writer.text(sections, keys: census), isRESP3: isRESP3)
     }
 
@@ -43,7 +43,7 @@ struct ScriptInfo: SessionPart {
     ///
     /// Most scripts call INFO only for the version, and must not scan all keys for that.
     private func previousCount(_ status: NodeStatus) -> KeyCensus? {
-        let moment = KeyCounting.Moment(of: status, shared.clusterMap?.ownSlots)
+        let moment = KeyCounting.Moment(of: status, shared.settings.role.slots(in: shared.clusterMap))
         let eventLoop = loop.eventLoop
         eventLoop.execute { [shared] in shared.keyCount.ask(shared.service, at: moment, on: eventLoop) { _ in } }
         return shared.keyCount.previous

@@ -96,6 +96,7 @@ final class ScriptRunner: ProgramRunner {
         }
         let translator = takeTranslator(for: program.user)
         let (session, seed) = (translator.session, keys.seed)
+        session.role = program.order.isOfOneSlot ? .cluster : .standalone
         defer {
             if seed != nil { session.destination.setPass(nil) }
             idleTranslators.withLock { $0.append(translator) }

@@ -44,6 +44,8 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     let usage: ClientUsage
     let ledger = RequestLedger()
 
+    /// The role of the client's listener; a session that runs another node's script takes it from that script.
+    var role: ListenerRole
     var isRESP3 = false
     var consistency: Consistency
     var database = Database.first
@@ -100,11 +102,11 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
         self.shared = shared
         self.loop = loop
         self.info = info
-        consistency = shared.settings.consistency
+        (role, consistency) = (shared.settings.role, shared.settings.consistency)
         (table, control, usage) = (shared.table, shared.authenticator?.control, info.usage)
         // A sentinel's commands are not checked against ACL selectors, so having selectors must not count as permission
         // for an administrative command.
-        let checksCommands = shared.settings.sentinel == nil
+        let checksCommands = shared.settings.role != .sentinel
         service = ClientSession(
             shared.service,
             control,

@@ -8,7 +8,7 @@ import Synchronization
 /// Formats the node's status as INFO, with the sections and names that Redis exporters expect.
 struct InfoWriter: Sendable {
     let status: NodeStatus
-    /// The cluster map; nil unless the client is connected to the Redis Cluster listener.
+    let role: ListenerRole
     let map: ClusterMap?
     let shared: RESPShared
     let port: String
@@ -47,7 +47,7 @@ struct InfoWriter: Sendable {
             let now = shared.settings.now()
             let uptime = now > shared.startedAt ? (now - shared.startedAt) / 1_000 : 0
             return [
-                ("redis_version", redisVersion), ("redis_mode", isCluster ? "cluster" : "standalone"),
+                ("redis_version", redisVersion), ("redis_mode", role.mode),
                 ("server_name", "kvnode"), ("kvnode_version", status.softwareVersion), ("os", "Linux"),
                 ("arch_bits", "64"), ("tcp_port", port), ("server_time_usec", String(now * 1_000)),
                 ("run_id", status.incarnation.description), ("node_id", status.node.description),
@@ -118,7 +118,7 @@ struct InfoWriter: Sendable {
                 ("evicted_keys", String(evicted - min(evicted, evictedAtReset))),
                 ("expired_keys", String(expired - min(expired, expiredAtReset))),
                 ("keyspace_hits", String(shared.reads(.ok))), ("keyspace_misses", String(shared.reads(.notFound))),
-            ] + shared.messages.statisticLines
+            ] + shared.messages.statisticLines(in: role.messageScope)
         case "replication": return replication
         case "cpu":
             guard let usage = shared.settings.processUsage?() else { return [] }
@@ -135,10 +135,10 @@ struct InfoWriter: Sendable {
                 )
             }
         case "errorstats": return shared.errors.all.map { ("errorstat_\($0.word)", "count=\($0.count)") }
-        case "cluster": return [("cluster_enabled", isCluster ? "1" : "0")]
+        case "cluster": return [("cluster_enabled", role == .cluster ? "1" : "0")]
         default:
             guard let keys else { return [] }
-            return (isCluster ? [.first] : Database.selectable).filter { keys[$0].keys > 0 }.map { database in
+            return role.databases.filter { keys[$0].keys > 0 }.map { database in
                 let count = keys[database]
                 let average = count.averageMillisecondsToLive(now: shared.settings.now())
                 return ("db\(database.number)", "keys=\(count.keys),expires=\(count.expiring),avg_ttl=\(average)")
@@ -146,16 +146,9 @@ struct InfoWriter: Sendable {
         }
     }
 
-    private var isCluster: Bool { shared.settings.isRedirecting }
-
     /// The node's role, followed by one line for each group.
-    ///
-    /// Every node accepts writes, and so reports itself as master. On the Redis Cluster listener, only leaders report
-    /// themselves as master.
     private var replication: [(String, String)] {
-        var lines =
-            map?.replication
-            ?? [("role", "master"), ("connected_slaves", String(status.peers.count { $0.isConnected }))]
+        var lines = role.replication(in: map).infoLines
         for group in status.groups {
             let leader = group.leader.map(\.description) ?? "none"
             lines.append(

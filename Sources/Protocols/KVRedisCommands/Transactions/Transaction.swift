@@ -17,7 +17,7 @@ struct Transaction: CommandHandlers {
     }
 
     private static let surveyNames: Set = [
-        "cluster", "dbsize", "flushall", "flushdb", "info", "keys", "randomkey", "scan", "wait",
+        "cluster", "dbsize", "flushall", "flushdb", "info", "keys", "randomkey", "scan", "wait", "waitaof",
     ]
 
     /// The commands queued since MULTI; nil if no transaction is open.
@@ -206,6 +206,12 @@ struct Transaction: CommandHandlers {
         let command = shared.table.commands[index]
         session.dispatcher.attribute(to: index)
         guard command.accepts(argumentCount: arguments.count) else { return session.dispatcher.refuseArity(of: index) }
+        // A Redis Cluster refuses such a command when it is queued, so that the rest of the transaction does not run.
+        if shared.settings.isRedirecting, let keys = try? command.keyIndices(in: arguments),
+            keys.contains(where: { Slot(key: arguments[$0]) != Slot(key: arguments[keys[0]]) })
+        {
+            return session.dispatcher.reject(index, RESPError.crossSlot.text)
+        }
         if let refusal = refusalToQueue(index, entry, arguments) {
             markRefused(byLimitOn: CommandReach(index, arguments, queue: nil, shared.table))
             return session.destination.replyError(refusal)

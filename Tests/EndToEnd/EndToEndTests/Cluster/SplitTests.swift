@@ -32,7 +32,7 @@ extension EndToEnd {
 
                 let listed = try cluster.change("shard", "list").matches(of: /slots (\S+)/).map(\.1)
                 #expect(listed == ["0-4095", "8192-12287", "4096-8191", "12288-14335", "14336-16383"])
-                let ranges = try redis.ask("CLUSTER", "SLOTS").parts.map { try $0.parts.prefix(2).map(\.plain) }
+                let ranges = try redis.ask("KV.LEADERS").parts[1].parts.map { try $0.parts.prefix(2).map(\.plain) }
                 #expect(ranges == [["0", "16383"]])
                 #expect(try finishScan(page, redis) == Self.keys)
                 try redis.run("RPUSH {a}jobs one", "MSET late:{a} v late:{b} v late:{c} v")

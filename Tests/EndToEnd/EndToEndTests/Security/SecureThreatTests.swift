@@ -50,7 +50,7 @@ extension EndToEnd {
                         #expect(!answer.contains("hidden"), "node \(node.id), \(line)")
                     }
                     // Commands that list keys show only those that the user may read.
-                    for line in ["KEYS *", "SCAN 0 COUNT 1000", "RANDOMKEY", "CLUSTER GETKEYSINSLOT 5319 100"] {
+                    for line in ["KEYS *", "SCAN 0 COUNT 1000", "RANDOMKEY"] {
                         let answer = try session(cluster, node.id, "spy", [line]).joined(separator: "\n")
                         #expect(!answer.contains("app/"), "node \(node.id), \(line): \(answer)")
                     }

@@ -53,7 +53,7 @@ import Testing
     @Test func `a node without data is a master without slots`() {
         let map = map(at: 6, [1, 2, 3], [4, 5, 3])
         #expect(families(map) == [[1, 2], [4, 3, 5], [6]])
-        #expect(map.nodeLines.contains("myself,master - 0 0 0 connected\n"))
+        #expect(map.line(of: map.nodes[0]).hasSuffix("myself,master - 0 0 0 connected"))
         #expect(map.information.contains("cluster_size:2\r\n"))
     }
 

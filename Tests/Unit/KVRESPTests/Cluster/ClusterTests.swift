@@ -10,7 +10,7 @@ import Testing
 @Suite struct `several masters` {
     /// Node 1 leads the first third of the slots, node 2 the second, and node 1 the last; node 3 leads nothing.
     private func harness() throws -> RESPHarness {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         harness.service.divide(among: [NodeID(1), NodeID(2), NodeID(1)])
         return harness
     }
@@ -235,7 +235,7 @@ import Testing
 
 @Test(arguments: [("2", "*0\r\n"), ("3", "%0\r\n")])
 func `a node in CLUSTER SLOTS ends with a map`(version: String, end: String) throws {
-    let harness = try RESPHarness { $0.isRedirecting = true }
+    let harness = try RESPHarness { $0.role = .cluster }
     _ = try harness.call("HELLO", version)
     #expect(try harness.call("CLUSTER", "SLOTS").hasSuffix(end))
 }

@@ -5,7 +5,7 @@ import Testing
 
 @Suite struct `blocking commands in the protocol server` {
     private func run(_ lines: [String], isRedirecting: Bool = false) throws -> String {
-        let harness = try RESPHarness { $0.isRedirecting = isRedirecting }
+        let harness = try RESPHarness { $0.role = isRedirecting ? .cluster : .standalone }
         for line in ["RPUSH list x y", "ZADD zset 1.5 m", "SET text t"] { _ = try harness.send(encode(line: line)) }
         return try lines.map { try harness.send(encode(line: $0)) }.last?.split(separator: "\r\n").joined(
             separator: " "

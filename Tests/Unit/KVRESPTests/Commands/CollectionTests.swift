@@ -92,7 +92,7 @@ import Testing
     @Test(arguments: ["SINTER a b", "LMOVE a b LEFT LEFT", "ZUNIONSTORE a 1 b", "LMPOP 2 a b LEFT", "BITOP NOT a b"])
     func `keys of several slots are refused only on the cluster listener`(line: String) throws {
         #expect(try !call(line).hasPrefix("-"))
-        #expect(try RESPHarness { $0.isRedirecting = true }.send(encode(line: line)).hasPrefix("-CROSSSLOT "))
+        #expect(try RESPHarness { $0.role = .cluster }.send(encode(line: line)).hasPrefix("-CROSSSLOT "))
     }
 
     @Test func `COMMAND GETKEYS finds keys that follow a count or an option`() throws {

@@ -129,16 +129,12 @@ import Testing
         ),
         ("CONFIG SET foo 1", "-ERR Unknown option or number of arguments for CONFIG SET - 'foo'\r\n"),
         ("CLUSTER KEYSLOT foo", ":12182\r\n"),
-        ("CLUSTER COUNTKEYSINSLOT 12182", ":0\r\n"),
-        ("CLUSTER GETKEYSINSLOT 12182 5", "*0\r\n"),
-        ("CLUSTER COUNTKEYSINSLOT 16384", "-ERR Invalid or out of range slot\r\n"),
         ("COMMAND GETKEYS mset a 1 b 2", "*2\r\n$1\r\na\r\n$1\r\nb\r\n"),
         (
             "VADD a",
             "-ERR 'vadd' is not supported: this server has no vector sets; see COMMAND LIST\r\n"
         ),
         ("CLIENT PAUSE 5 READ", "-ERR CLIENT PAUSE mode must be WRITE or ALL\r\n"),
-        ("CLUSTER MEET a 1", "-ERR 'cluster|meet' is refused: use kvctl member to change the membership\r\n"),
         ("CLUSTER FOO", "-ERR unknown subcommand 'FOO'. Try CLUSTER HELP.\r\n"),
         ("MOVE a 1", ":0\r\n"),
         ("KV.SESSION KEEP 5", ":0\r\n"),
@@ -216,7 +212,6 @@ import Testing
         (["SET k ab", "MEMORY USAGE k SAMPLES 5"], ":67\r\n"),
         (["SET k v", "RANDOMKEY"], "$1\r\nk\r\n"),
         (["SET k v", "FLUSHALL", "DBSIZE"], ":0\r\n"),
-        (["SET foo 1", "SET bar 1", "CLUSTER GETKEYSINSLOT 12182 5"], "*1\r\n$3\r\nfoo\r\n"),
         (
             ["CONFIG SET slowlog-max-len 5", "CONFIG GET slowlog-max-len"],
             "*2\r\n$15\r\nslowlog-max-len\r\n$1\r\n5\r\n"
@@ -396,7 +391,7 @@ import Testing
         for line in [
             "# Server\r\nredis_version:7.4.0", "# Clients\r\nconnected_clients:1", "\r\nmaxmemory:0",
             "# Stats\r\n",
-            "# Replication\r\nrole:master\r\nconnected_slaves:2", "# Keyspace\r\ndb0:keys=2,expires=0",
+            "# Replication\r\nrole:master\r\nconnected_slaves:0", "# Keyspace\r\ndb0:keys=2,expires=0",
             "group1:role=leader,term=5,leader=1",
         ] { #expect(info.contains(line), "\(line)") }
         _ = try harness.call("SET", "c", "3")

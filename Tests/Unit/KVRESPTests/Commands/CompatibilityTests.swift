@@ -87,7 +87,7 @@ private let expected: Set<String> = [
         "CLIENT", "CLUSTER", "COMMAND", "CONFIG", "FUNCTION", "MEMORY", "OBJECT", "PUBSUB", "SCRIPT", "SLOWLOG",
     ])
     func `HELP lists what a command can be asked for, and all of that is answered`(container: String) throws {
-        let harness = try RESPHarness()
+        let harness = try RESPHarness { $0.role = container == "CLUSTER" ? .cluster : .standalone }
         let help = try harness.call(container, "help")
         let command = try #require(commandTable.commands.first { $0.name == container.lowercased() })
         #expect(!command.subcommands.isEmpty)
@@ -126,5 +126,6 @@ private let expected: Set<String> = [
         "SCAN": [("SCAN 123456", "-ERR cursor expired, start again at 0")],
         "UNLINK": [("UNLINK a b c", ":0")],
         "WAIT": [("WAIT 0 0", ":1")],
+        "WAITAOF": [("WAITAOF 1 2 0", "*2\r\n:1\r\n:1")],
     ]
 }

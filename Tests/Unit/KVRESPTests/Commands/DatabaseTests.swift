@@ -99,7 +99,7 @@ import Testing
     }
 
     @Test func `the cluster listener has only database 0`() throws {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         #expect(try harness.pipeline("SELECT 0", "CONFIG GET databases") == "+OK *2 $9 databases $1 1")
         for line in ["SELECT 1", "MOVE a 1", "COPY a a DB 1"] {
             #expect(try harness.pipeline(line).hasSuffix(" is not allowed in cluster mode"))

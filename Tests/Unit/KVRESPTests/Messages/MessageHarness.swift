@@ -63,14 +63,14 @@ struct GuardedHarness {
     let harness: RESPHarness
     private let control = AccessControl(isDemanded: true)
 
-    init() throws {
+    init(role: ListenerRole = .standalone) throws {
         var state = AccessState()
         _ = state.apply(.bootstrap("root", hash: "rootroot", isRecovery: false))
         let grants = [AccessGrant(.all, prefix: Array("app".utf8)), AccessGrant(.read, prefix: Array("news".utf8))]
         _ = state.apply(.addUser("app", isAdministrator: false, passwordHash: "appapp", grants: grants))
         control.update(state)
         let authenticator = Authenticator(control, hasher: PlainHasher(), key: [1], now: { 0 }, pool: { $0() })
-        harness = try RESPHarness(authenticator: authenticator)
+        harness = try RESPHarness(authenticator: authenticator) { $0.role = role }
     }
 
     func client(_ user: String) throws -> WordClient { try WordClient(harness, "AUTH \(user) \(user)\(user)") }

@@ -99,7 +99,7 @@ import Testing
     }
 
     @Test func `clients of Redis Cluster may repeat a change at every master`() throws {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         for _ in 0..<2 { #expect(try harness.call("FUNCTION", "LOAD", Self.library("a", "f")) == "$1\r\na\r\n") }
         #expect(try harness.call("FUNCTION", "LOAD", Self.library("a", "g")).contains("already exists"))
         for _ in 0..<2 { #expect(try harness.call("FUNCTION", "DELETE", "a") == "+OK\r\n") }

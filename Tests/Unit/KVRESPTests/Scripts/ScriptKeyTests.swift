@@ -16,7 +16,7 @@ import Testing
 
     @Test(arguments: [[], ["a"], ["a", "b"]])
     func `clients of Redis Cluster stay in one slot`(_ keys: [String]) throws {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         _ = try harness.call("SET", "a", "v")
         #expect(try eval(harness, Self.move, keys, "a", "b").hasPrefix("-CROSSSLOT "))
         #expect(try eval(harness, Self.move, Array(keys.prefix(1)), "a", "{a}b") == "$1\r\nv\r\n")

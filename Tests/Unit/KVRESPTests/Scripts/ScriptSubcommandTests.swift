@@ -1,3 +1,4 @@
+import KVRedisCommands
 import Testing
 
 @Suite struct `subcommands in scripts` {
@@ -19,6 +20,7 @@ import Testing
     }
 
     @Test func `a subcommand that waits for the node is refused`() throws {
-        #expect(try eval(RESPHarness(), "return redis.call('CLUSTER', 'NODES')").contains("not allowed from script"))
+        let harness = try RESPHarness { $0.role = .cluster }
+        #expect(try eval(harness, "return redis.call('CLUSTER', 'NODES')").contains("not allowed from script"))
     }
 }

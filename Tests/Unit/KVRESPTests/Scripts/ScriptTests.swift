@@ -162,7 +162,7 @@ private final class Nobody: ReplySink {
     }
 
     @Test func `a script that is not for clusters does not run for clients of Redis Cluster`() throws {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         let answer = try eval(harness, "#!lua flags=no-cluster\nreturn 1")
         #expect(answer == "-ERR Can not run script on cluster, 'no-cluster' flag is set.\r\n")
     }

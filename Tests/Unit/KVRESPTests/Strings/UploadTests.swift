@@ -133,7 +133,7 @@ struct UploadTests {
     @Test func `stores nothing for a command that is refused`() throws {
         let limited = try RESPHarness.withSmallPages(valueBytesMax: 9_000)
         #expect(try limited.send(command("SET k V")).contains("10000 bytes is over limits.value_bytes (9000)"))
-        let cluster = try RESPHarness.withSmallPages { $0.isRedirecting = true }
+        let cluster = try RESPHarness.withSmallPages { $0.role = .cluster }
         #expect(try cluster.send(command("SETNX k V x")).hasPrefix("-ERR wrong number of arguments"))
         #expect(try cluster.send(command("MSET a 1 b V")).hasPrefix("-CROSSSLOT"))
         _ = try cluster.call("CLUSTER", "SLOTS")

@@ -129,7 +129,7 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
     }
 
     @Test func `a client of Redis Cluster may not name keys of different slots`() throws {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         let answer = try last(harness, "MULTI", "SET a 1", "SET b 1", "EXEC")
         #expect(answer == "-CROSSSLOT Keys in request don't hash to the same slot\r\n")
     }
@@ -301,7 +301,7 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
 
 @Suite struct RedirectTests {
     @Test func `a node that does not lead redirects the client to the leader`() throws {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         #expect(try last(harness, "SET foo 1") == "+OK\r\n")
         harness.service.follow(NodeID(2))
         #expect(try last(harness, "GET foo").hasPrefix("-TRYAGAIN"))
@@ -312,12 +312,12 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
 
     @Test(arguments: ["MGET a b", "MSET a 1 b 2", "DEL a b", "EXISTS a b", "TOUCH a b", "UNLINK a b"])
     func `keys of different slots are refused there`(line: String) throws {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         #expect(try last(harness, line) == "-CROSSSLOT Keys in request don't hash to the same slot\r\n")
     }
 
     @Test func `a cluster client is told who serves which slots`() throws {
-        let harness = try RESPHarness { $0.isRedirecting = true }
+        let harness = try RESPHarness { $0.role = .cluster }
         let slots = try last(harness, "CLUSTER SLOTS")
         #expect(slots.hasPrefix("*1\r\n*5\r\n:0\r\n:16383\r\n*4\r\n$8\r\n10.0.0.1\r\n:6400\r\n$40\r\n"))
         #expect(slots.contains("$8\r\n10.0.0.3\r\n:6400\r\n"))

@@ -179,7 +179,7 @@ struct Dispatcher: SessionPart {
     private func refusalOfPart(_ command: Command, _ arguments: Arguments) -> RESPError? {
         let part = arguments.count > 1 ? command.indexOfSubcommand(arguments[1]) : nil
         info.usage.part.store(UInt8(part ?? Int(UInt8.max)), ordering: .relaxed)
-        return command.refusal(ofSubcommand: part, in: arguments, shared.table)
+        return command.refusal(ofSubcommand: part, in: arguments, session)
     }
 
     private func unknownCommandLine(_ arguments: Arguments) -> String {
