@@ -167,6 +167,18 @@ class Comparison:
             raise KnownDifference
         if ours == theirs:
             return True
+        if is_in_script and is_error(theirs) and "non local key" in theirs:
+            # The node runs some of a script's commands across slots, and refuses the others in other words.
+            raise KnownDifference
+        if name == b"EXEC" and is_error(theirs) and theirs.startswith("-CROSSSLOT") and isinstance(ours, list) and any(map(is_error, ours)):
+            # The node ignores the slot of a command with invalid arguments.
+            raise KnownDifference
+        if is_error(ours) and is_error(theirs) and theirs.startswith("-CROSSSLOT"):
+            # Redis checks the slots before the other arguments.
+            return True
+        if name in SORTS and is_error(theirs) and "denied in Cluster mode" in theirs:
+            # Redis before 7.4 refuses even the patterns that stay in the key's slot.
+            raise KnownDifference
         if self.reference.is_valkey and is_in_script and is_error(ours) and is_error(theirs):
             # Valkey words its own errors about scripts differently, and omits the script's digest.
             return name == b"EVAL" or "Wrong number of args" in theirs or ours.split(" script: ")[0] == theirs.split(" script: ")[0]

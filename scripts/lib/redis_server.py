@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import pathlib
 import shutil
 import socket
 import subprocess
@@ -17,13 +18,20 @@ def require(program):
 
 
 @contextlib.contextmanager
-def redis_server(*arguments, program="redis-server", parent=None):
-    """Runs a server with its files in a temporary folder under `parent`, and yields its port."""
+def redis_server(*arguments, program="redis-server", parent=None, sentinel=None):
+    """Runs a server with its files in a temporary folder under `parent`, and yields its port.
+
+    If `sentinel` is given, the server is a sentinel with that configuration.
+    """
     require(program)
     port = free_ports(1)[0]
     with tempfile.TemporaryDirectory(dir=parent) as folder:
+        role = ["--save", ""]
+        if sentinel:
+            pathlib.Path(folder, "sentinel.conf").write_text(sentinel)
+            role = [f"{folder}/sentinel.conf", "--sentinel"]
         # SORT ALPHA and Lua's comparisons depend on the locale.
-        process = subprocess.Popen([program, "--port", str(port), "--bind", "127.0.0.1", "--dir", folder, "--save", "", *arguments],
+        process = subprocess.Popen([program, *role, "--port", str(port), "--bind", "127.0.0.1", "--dir", folder, *arguments],
                                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env={**os.environ, "LC_ALL": "C"})
         try:
             wait_for_port(port, process)

@@ -62,12 +62,15 @@ extension EndToEnd {
                 "redis-server or python3 is not installed"
             )
         )
-        func `random commands in bursts are answered as by redis-server`() throws {
-            try TestCluster.run { cluster in
+        func `each listener answers dialogues and random commands as its peer of Redis does`() throws {
+            try TestCluster.run(options: ["--cluster-listeners"], hasSentinels: true) { cluster in
                 let python = try #require(ForeignClients.systemPython)
                 let script = Programs.root.appending(path: "scripts/compare-redis").path
-                let words = [script, "\(try cluster.node(2).resp)", "--seeds", "6", "--commands", "600"]
-                let command = try Command.run(python, words, within: 120)
+                let ports = [2, 3, 1].flatMap { id in
+                    cluster.nodes.filter { $0.id == id }.flatMap { [$0.resp, $0.respCluster, $0.respSentinel] }
+                }
+                let words = [script] + ports.map(String.init) + ["--seeds", "4", "--commands", "600"]
+                let command = try Command.run(python, words, within: 300)
                 #expect(command.code == 0, "\(command.everything)")
             }
         }
@@ -130,7 +133,7 @@ extension EndToEnd {
                 let answers = try ports.values.map { try cli($0, "GET", "k") }
                 #expect(answers.filter { $0.hasPrefix("MOVED 7629 127.0.0.1:") }.count == 2, "\(answers)")
                 #expect(answers.contains("v"))
-                let slots = try cli(plain, "CLUSTER", "SLOTS")
+                let slots = try cli(try #require(ports[1]), "CLUSTER", "SLOTS")
                 for port in ports.values { #expect(slots.contains("\(port)"), "\(slots)") }
             }
         }
