@@ -250,6 +250,7 @@ package final class ClusterDirectory: @unchecked Sendable {
         layout.isDivided = controller.hasFurtherGroups
         layout.hasLeaderExecutor = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
         layout.hasSequences = supports(FeatureLevel.sequences)
+        layout.speaksVersion2 = connected.values.allSatisfy { $0.protocolRange.contains(2) }
         layout.hasCoordinator = hasCoordinator
         layout.plantedBugs = settings.plantedBugs
         sharedLayout.withLock { $0 = layout }

@@ -1,5 +1,6 @@
 package enum PeerProtocol {
-    package static let supported: ClosedRange<UInt32> = 1...1
+    /// The versions of the messages between nodes; see docs/formats/peer-frame.md.
+    package static let supported: ClosedRange<UInt32> = 1...2
     /// The highest feature level that this version supports.
     package static let featureLevel: UInt32 = 14
     /// The feature level that a cluster enables automatically.

@@ -11,6 +11,8 @@ package struct ShardLayout: Sendable {
     package var hasLeaderExecutor = true
     /// Whether every connected node accepts sequences.
     package var hasSequences = false
+    /// Whether every connected node speaks version 2 of the peer protocol, which has `Absence` and the slots of scripts.
+    package var speaksVersion2 = true
     /// Whether requests may span groups.
     ///
     /// They may if the cluster has the feature level for transactions, or if every connected node supports that level.

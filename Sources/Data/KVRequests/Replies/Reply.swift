@@ -39,7 +39,7 @@ package struct Reply {
     }
 
     package var outcome: Outcome
-    /// The key's version after the request; 0 if the key is absent.
+    /// The key's version after the request; 0 if the key is absent, unless the request `watches` it.
     package var version: UInt64
     /// When the key expires, in milliseconds since 1970; 0 for never.
     package var expiresAt: UInt64

@@ -119,6 +119,12 @@ package struct RequestBatch: Sendable {
         end()
     }
 
+    /// Like `head`, but the reply for an absent key has an `Absence` as its version.
+    package mutating func watch(_ key: UnsafeRawBufferPointer, tag: UInt64) {
+        begin(.head, .watches, key, tag, .linearizable)
+        end()
+    }
+
     package mutating func put(
         _ key: UnsafeRawBufferPointer,
         _ value: UnsafeRawBufferPointer,

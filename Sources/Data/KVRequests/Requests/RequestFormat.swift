@@ -187,6 +187,8 @@ package struct RequestFlags: OptionSet, Sendable {
     package static let optional = RequestFlags(rawValue: 2)
     /// In this `across` request, only the first call of each script has the source; the leader must support level 14.
     package static let sharesSources = RequestFlags(rawValue: 2)
+    /// If the key of this `head` is absent, the reply's version is an `Absence`; older releases ignore the flag.
+    package static let watches = RequestFlags(rawValue: 2)
     /// The request ends with `StringRules`, and may store its string in pages.
     package static let paged = RequestFlags(rawValue: 8)
     /// The request's value is an `UploadedValue`.

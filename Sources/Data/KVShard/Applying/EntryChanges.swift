@@ -10,6 +10,7 @@ struct EntryChanges: Sendable {
     let pages: PageChanges
     let hasLongRoot: Bool
     let events: KeyEvents
+    let removals: [Removal]
     let expiredCount: UInt64
 }
 

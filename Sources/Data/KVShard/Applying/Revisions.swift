@@ -31,6 +31,8 @@ extension ShardStateMachine {
         var batch = WriteBatch()
         try stageJump(from: moment, &next, &batch)
         try continueFrom(next, writing: batch)
+        // The lost entries may have removed any key.
+        removals?.add([Removal(of: .all, version: next.revision)], through: next.revision)
         _ = commitEtcd()
     }
 

@@ -21,6 +21,7 @@ struct Savepoint {
     private let records: [[UInt8]: [UInt8]?]
     private let collections: CollectionStage
     private let eventBytes: Int
+    private let removalCount: Int
     private let expiredCount: UInt64
     private let changeBytes: Int
 
@@ -45,6 +46,7 @@ struct Savepoint {
         records = entry.records
         collections = entry.collections
         eventBytes = entry.events.bytes.count
+        removalCount = entry.removals.count
         expiredCount = entry.expiredCount
         changeBytes = entry.recordedChanges.count
     }
@@ -62,6 +64,7 @@ struct Savepoint {
         entry.records = records
         entry.collections.goBack(to: collections, keepsPages: keepsPages)
         entry.events.rollBack(toByteCount: eventBytes)
+        entry.removals.removeLast(entry.removals.count - removalCount)
         entry.expiredCount = expiredCount
         entry.recordedChanges.removeLast(entry.recordedChanges.count - changeBytes)
     }

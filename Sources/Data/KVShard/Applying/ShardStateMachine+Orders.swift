@@ -44,6 +44,7 @@ extension ShardStateMachine {
             var (next, rows) = (entry.mark, entry.batch)
             do { try stageJump(from: moment, &next, &rows) } catch { throw ApplyError(error, in: shard) }
             (entry.mark, entry.batch) = (next, rows)
+            entry.removals.append(Removal(of: .all, version: next.revision))
         default: break
         }
         guard wantsReply else { return }

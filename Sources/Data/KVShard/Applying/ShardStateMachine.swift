@@ -34,6 +34,8 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     package internal(set) var etcd: ShardEtcd?
     package var longPages = LongPages()
     private var changedKeys = ChangedKeys()
+    /// The applied removals; nil at the coordinator, which asks the shard's leader.
+    let removals: RemovalTable?
     /// Learns which sessions must be renewed in the other shards; nil in the offline tools.
     package var sessionActivity: SessionActivity?
     /// The inputs that the running commands had on an overlay, if those inputs differ from the shard's current state.
@@ -63,6 +65,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         mark = store.mark
         if mark.epoch == Epoch(0) { mark.epoch = epoch }
         entry = StagedEntry(shard, after: mark)
+        removals = RemovalTable(after: mark.revision)
     }
 
     /// The state from which a worker can make an overlay.
@@ -73,18 +76,26 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         let plantedBugs: PlantedBugs
         var revisionOrigin: UInt64 = 0
         var sessionActivity: SessionActivity?
+        var removals: RemovalTable?
     }
 
     /// The current state from which a worker can create an overlay.
     ///
     /// Read this property only on the home scheduler.
     package var seed: Seed {
-        Seed(shard: shard, store: store, mark: mark, plantedBugs: plantedBugs, sessionActivity: sessionActivity)
+        Seed(
+            shard: shard,
+            store: store,
+            mark: mark,
+            plantedBugs: plantedBugs,
+            sessionActivity: sessionActivity,
+            removals: removals
+        )
     }
 
     /// Creates an overlay from `seed`; this initializer can be called on any thread.
     init(overlaying seed: Seed) {
-        (shard, store, mark) = (seed.shard, seed.store, seed.mark)
+        (shard, store, mark, removals) = (seed.shard, seed.store, seed.mark, seed.removals)
         entry = StagedEntry(seed.shard, after: seed.mark)
         (plantedBugs, sessionActivity, isOnWorker) = (seed.plantedBugs, seed.sessionActivity, true)
         trialInputs.revisionOrigin = seed.revisionOrigin
@@ -170,6 +181,9 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
     func endCommit() {
         mark = entry.mark
         if mark.flags.contains(.holdsCollections) { changedKeys.record(entry.batch) }
+        if !entry.removals.isEmpty {
+            removals?.add(entry.removals, through: mark.revision, slotCount: mark.slots?.count)
+        }
         if entry.lock != nil { cachedLock = entry.lock }
         if entry.collections.hasLongRoot { longPages.hasLongRoot = true }
         entry.end()
@@ -355,6 +369,10 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
             } else {
                 rowCount = entry.put(key, decision.change, kind: kind, by: operation, &answer)
             }
+        }
+        // The key has been absent since it expired, so a later WATCH must not take the sweep for a change.
+        if request.operation == .sweep, answer.changed {
+            entry.removals[entry.removals.count - 1].version = row.version
         }
         entry.reportEvents(of: request, row, answer)
         if isTracked, answer.changed {

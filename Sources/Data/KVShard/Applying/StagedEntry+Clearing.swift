@@ -10,6 +10,7 @@ extension StagedEntry {
     ///
     /// If `databases` is nil, every key is removed, including the cluster's internal keys.
     mutating func clear(_ databases: DatabaseSet?) -> StagedReply {
+        removals.append(Removal(of: databases ?? .all, version: mark.revision))
         mark.revision += 1
         var hash = ContentHash(mark.chainedHash)
         hash.add(mark.revision)

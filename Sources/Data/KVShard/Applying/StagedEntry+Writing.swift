@@ -56,10 +56,17 @@ extension StagedEntry {
             if expiresAt != 0 { mark.flags.insert(.holdsExpiries) }
         } else {
             batch.delete(TabletRows.userPrefix, key)
+            noteRemoval(of: key)
             answer.version = 0
             answer.expiresAt = 0
         }
         hashLastRow(keyCount: key.count + 1, valueCount: row.count)
+    }
+
+    /// Notes that the current revision removes a key.
+    @inline(never)
+    mutating func noteRemoval(of key: UnsafeRawBufferPointer) {
+        removals.append(Removal(of: key, version: mark.revision))
     }
 
     /// Adds the row that was staged last to the chained hash.

@@ -68,6 +68,8 @@ struct StagedEntry {
     var etcdWriter: EtcdWriter?
     var etcdNews: EtcdNews?
     var events = KeyEvents()
+    /// The keys that this entry removes, for the `RemovalTable`.
+    var removals: [Removal] = []
     /// How many expired keys this entry removes or replaces.
     var expiredCount: UInt64 = 0
     /// How many keys this entry evicts.
@@ -110,6 +112,7 @@ struct StagedEntry {
         if etcdWriter != nil { etcdWriter = nil }
         if etcdNews != nil { etcdNews = nil }
         if !events.isEmpty { events = KeyEvents() }
+        if !removals.isEmpty { removals.removeAll(keepingCapacity: removals.capacity <= RemovalTable.cellsMax) }
         if !recordedChanges.isEmpty {
             recordedChanges.removeAll(keepingCapacity: recordedChanges.capacity <= Self.bytesKept)
         }
@@ -206,6 +209,7 @@ struct StagedEntry {
             pages: exchange(&collections.pages, with: PageChanges()),
             hasLongRoot: exchange(&collections.hasLongRoot, with: false),
             events: exchange(&events, with: KeyEvents()),
+            removals: exchange(&removals, with: []),
             expiredCount: exchange(&expiredCount, with: 0)
         )
     }
@@ -213,6 +217,6 @@ struct StagedEntry {
     @inline(__always)
     mutating func adopt(_ changes: EntryChanges) {
         (mark, batch, events, expiredCount) = (changes.mark, changes.batch, changes.events, changes.expiredCount)
-        (collections.pages, collections.hasLongRoot) = (changes.pages, changes.hasLongRoot)
+        (collections.pages, collections.hasLongRoot, removals) = (changes.pages, changes.hasLongRoot, changes.removals)
     }
 }

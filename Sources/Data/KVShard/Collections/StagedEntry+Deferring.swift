@@ -128,6 +128,8 @@ extension StagedEntry {
                 mark.flags.insert(.holdsLongStrings)
             }
             if expiresAt != 0 || kind.firstFieldExpiry != 0 { mark.flags.insert(.holdsExpiries) }
+        } else {
+            noteRemoval(of: key)
         }
         (after.version, after.bytes, after.deferredCapacity) = (mark.revision, start..<start + count, capacity)
         known.setDeferred(after, at: index)

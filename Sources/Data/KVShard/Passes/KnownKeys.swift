@@ -30,6 +30,7 @@ package struct KnownKeys: Sendable {
         default:
             if request.operation == .check || Decision.readsRow(request) {
                 add(request.key)
+                if request.absenceRevision != nil { all.append((request.slot, RoundRows.removal(of: request.key))) }
                 if let upload = request.upload { add(upload.key) }
             } else {
                 add(request.slot)

@@ -113,6 +113,19 @@ final class Pass {
         }
     }
 
+    /// The `RemovalTable.newestVersion` of a key at its shard's leader.
+    func newestRemoval(of key: UnsafeRawBufferPointer, in shard: ShardID) -> UInt64 {
+        guard case let row?? = RoundRows.removal(of: key).withUnsafeBytes({ row($0, of: work.participant(shard)) })
+        else {
+            // A dry run continues, to find further misses. Otherwise the leader has no table.
+            return isDry ? 0 : .max
+        }
+        return row.withUnsafeBytes { bytes in
+            var reader = ByteReader(bytes)
+            return (try? reader.readVarint()) ?? .max
+        }
+    }
+
     private func row(_ key: UnsafeRawBufferPointer, of participant: Participant) -> [UInt8]?? {
         let page = PageKey(rowKey: key)
         if let page { usedPages.note(page) }

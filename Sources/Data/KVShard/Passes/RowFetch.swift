@@ -14,6 +14,7 @@ package struct RowFetch<Store: RowStore>: Sendable {
     private let query: RowQuery
     private let stamp: Grant.Stamp
     private var reader: ShardReader<Store>
+    private let removals: RemovalTable?
 
     package init(
         _ query: RowQuery,
@@ -22,7 +23,7 @@ package struct RowFetch<Store: RowStore>: Sendable {
         loggedTime: UInt64,
         millisecondsAhead: UInt64
     ) {
-        (self.query, reader) = (query, machine.reader)
+        (self.query, reader, removals) = (query, machine.reader, machine.removals)
         for key in query.rowKeys where key.first == TabletRows.userPrefix {
             key.dropFirst().withUnsafeBytes(machine.store.noteRead)
         }
@@ -41,13 +42,24 @@ package struct RowFetch<Store: RowStore>: Sendable {
         guard query.requests.isEmpty, query.stretches.isEmpty else { return nil }
         var (grant, bytes) = (Grant(stamp: stamp), 0)
         for key in query.rowKeys {
-            let found = Result { try reader.store.copyOfRow(key, memoryOnly: true, bytesMax: Self.homeBytesMax) }
+            let found = Result { () throws -> [UInt8]?? in
+                if let row = removalRow(key) { return row }
+                return try reader.store.copyOfRow(key, memoryOnly: true, bytesMax: Self.homeBytesMax)
+            }
             guard case .success(let row?) = found else { return nil }
             bytes += Grant.size(of: (key, row))
             guard Limit.homeFetchBytes.admits(bytes) else { return nil }
             grant.rows.append((key, row))
         }
         return grant.encoded
+    }
+
+    /// The value of a `RoundRows.removal`; nil for any other row.
+    private func removalRow(_ rowKey: [UInt8]) -> [UInt8]? {
+        guard let key = RoundRows.removedKey(in: rowKey), let removals else { return nil }
+        var row: [UInt8] = []
+        row.append(varint: key.withUnsafeBytes(removals.newestVersion))
+        return row
     }
 
     /// Takes a snapshot, so that a worker can call `answer`.
@@ -57,7 +69,7 @@ package struct RowFetch<Store: RowStore>: Sendable {
     package func answer() throws -> [UInt8] {
         var (grant, room) = (Grant(stamp: stamp), Self.bytesMax)
         for key in query.rowKeys where room > 0 {
-            let row = (key, try reader.copyOfRow(key))
+            let row = (key, try removalRow(key) ?? reader.copyOfRow(key))
             grant.rows.append(row)
             room -= Grant.size(of: row)
         }

@@ -85,8 +85,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             guard let request = try? Request(bytes, from: .logged) else { return false }
             if case .program(let code) = request.body {
                 answer = runProgram(code)
+            } else if request.operation == .inSession {
+                answer = runInSession(request, bytes)
             } else {
-                if request.operation == .inSession { trial.allowCommands(count: 1, bytes: bytes.count) }
                 perform(request, bytes) { answer = $0.owned }
             }
             guard case .success(let reply) = answer, isKept(reply) else { return false }
@@ -94,6 +95,19 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             return true
         }
         return trial.failure.map { .failure($0) } ?? answer
+    }
+
+    private func runInSession(_ request: Request, _ bytes: UnsafeRawBufferPointer) -> Result<OwnedReply, ServiceError> {
+        trial.allowCommands(count: 1, bytes: bytes.count)
+        var answer = Result<OwnedReply, ServiceError>.failure(undecodableCommand)
+        guard let settled = trial.settlingAbsences(inSession: request, bytes) else {
+            perform(request, bytes) { answer = $0.owned }
+            return answer
+        }
+        settled.withUnsafeBytes { bytes in
+            if let request = try? Request(bytes, from: .logged) { perform(request, bytes) { answer = $0.owned } }
+        }
+        return answer
     }
 
     private func requireRoom(for space: SpaceUse, _ writes: ArraySlice<GroupTrial<Store>.Write>) {
@@ -250,9 +264,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         let outer = exchange(&transaction, with: encoded)
         defer { transaction = outer }
         for (position, part) in parts.enumerated() where part.request.operation == .check {
-            var holds = false
-            trial.run(part.bytes) { holds = $0.outcome == .done }
-            guard holds else { return body(Reply(.conditionFailed, integer: Int64(position))) }
+            guard trial.holds(part.request, part.bytes) else {
+                return body(Reply(.conditionFailed, integer: Int64(position)))
+            }
         }
         var replies: [UInt8] = []
         for (position, part) in parts.enumerated() where trial.failure == nil {

@@ -48,10 +48,13 @@ package final class PublishedShard: Sendable {
     ) -> Bool {
         guard lockedSlots?.contains(item.slot) != true else { return false }
         guard item.operation == .get || item.operation == .head else {
-            return item.operation == .transaction ? readTransaction(request, body) : readCollection(request, body)
+            return item.operation == .transaction ? runReader(request, body) : readCollection(request, body)
         }
         guard let key = Request.key(of: request) else { return false }
-        guard item.operation == .get else { return readHead(of: key, body) }
+        guard item.operation == .get else {
+            return RequestFlags(rawValue: request[1]).contains(.watches)
+                ? runReader(request, body) : readHead(of: key, body)
+        }
         return withRow(of: key) { answer($0, of: key, wantsValue: true, omittedBytes: 0, body) }
     }
 
@@ -105,7 +108,7 @@ package final class PublishedShard: Sendable {
     }
 
     @inline(never)
-    private func readTransaction(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
+    private func runReader(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
         guard let request = try? Request(bytes) else { return false }
         return (try? reader.read(request, loggedTime: clocks.logged, wallTime: clocks.wall, memoryOnly: true, body))
             == .answered

@@ -63,6 +63,7 @@ package struct ShardReader<Store: RowStore>: Sendable {
         let clocks = (loggedTime, wallTime)
         switch request.body {
         case .get: return try look(at: request.key, wantsValue: true, clocks, memoryOnly, body)
+        case .head where request.flags.contains(.watches): return try watch(request.key, clocks, memoryOnly, body)
         case .head: return try look(at: request.key, wantsValue: false, clocks, memoryOnly, body)
         case .collection(let collection):
             let time = max(loggedTime, wallTime)
@@ -73,6 +74,23 @@ package struct ShardReader<Store: RowStore>: Sendable {
         default:
             body(.failed(ServiceError(.badRequest, "operation \(request.operation) is not a read")))
             return .answered
+        }
+    }
+
+    /// Answers a `head` that `watches` its key; the rows are at least as new as `revision`.
+    @inline(never)
+    private func watch(
+        _ key: UnsafeRawBufferPointer,
+        _ clocks: (logged: UInt64, wall: UInt64),
+        _ memoryOnly: Bool,
+        _ body: (borrowing Reply) -> Void
+    ) throws(ApplyError) -> Progress {
+        try look(at: key, wantsValue: false, clocks, memoryOnly) { reply in
+            if reply.outcome == .absent {
+                body(Reply(.absent, version: Absence.version(at: revision)))
+            } else {
+                body(reply)
+            }
         }
     }
 

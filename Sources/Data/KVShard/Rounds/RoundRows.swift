@@ -7,11 +7,22 @@ package import KVStorage
 //   0x00 · 'p' · u32 number    bytes                                     every shard: a part of that round's write set
 //   0x00 · 'g'                 round                                     shard 0: the newest closed round
 //   0x00 · 'd' · u32 shard     round · u8 1 · write set                  shard 0: the shard's last committed writes
+//   0x00 · 'x' · key           varint version                            only in queries: the key's newest removal
 //
 // A shard finishes one round before it joins the next, so these rows are overwritten and need no garbage collection.
 
 /// The keys of the rows that rounds keep.
 package enum RoundRows {
+    private static let removalPrefix = TabletRows.internalKey("x")
+
+    /// A row that is never stored: a leader answers a query for it from its `RemovalTable`, with a varint.
+    static func removal(of key: UnsafeRawBufferPointer) -> [UInt8] { removalPrefix + key }
+
+    /// The key whose removals a queried row stands for; nil for any other row.
+    static func removedKey(in rowKey: [UInt8]) -> ArraySlice<UInt8>? {
+        rowKey.starts(with: removalPrefix) ? rowKey.dropFirst(removalPrefix.count) : nil
+    }
+
     package static let lock = TabletRows.internalKey("l")
     package static let closedRound = TabletRows.internalKey("g")
     package static let partPrefix = TabletRows.internalKey("p")

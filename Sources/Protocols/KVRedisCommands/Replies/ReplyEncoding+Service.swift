@@ -185,7 +185,7 @@ extension Aggregate {
             return
         }
         if reply.outcome == .done { writes += 1 }
-        if !versions.isEmpty { versions[part] = reply.outcome == .absent ? 0 : reply.version }
+        if !versions.isEmpty { versions[part] = reply.version }
         if reply.outcome == .done || reply.outcome == .found || reply.outcome == .number { sum += 1 }
         guard part < values.count, let value = reply.value else { return }
         guard bytes.count + value.count <= bytesMax else {

@@ -93,7 +93,12 @@ struct Transaction: CommandHandlers {
         if !service.shardLayout.plantedBugs.contains(.readOvertakesWatch) {
             session.pipeline.holdCommands(until: tag >> 20)
         }
-        for part in 0..<parts { batch.head(arguments[part + 1], tag: tag + UInt64(part)) }
+        // An older leader would fail every EXEC that checks an `Absence`.
+        let marksAbsence = service.shardLayout.speaksVersion2
+        for part in 0..<parts {
+            let (key, tag) = (arguments[part + 1], tag + UInt64(part))
+            if marksAbsence { batch.watch(key, tag: tag) } else { batch.head(key, tag: tag) }
+        }
     }
 
     /// Returns the keys of a WATCH, or throws if they exceed a limit.
@@ -179,6 +184,7 @@ struct Transaction: CommandHandlers {
         let capture = Capture()
         for (key, version) in watched.keys {
             key.withUnsafeBytes { batch.check($0, .version(version), tag: 0) }
+            if Absence.revision(in: version) != nil { capture.checksAbsence = true }
         }
         capture.checks = watched.keys.count
         return capture

@@ -146,7 +146,10 @@ final class SessionWorkload: @unchecked Sendable {
     func checkHistory() throws {
         try subscriber?.check()
         let unexplained = RefusalAudit(history: stage.history, causes: stage.causes).run()
-        stage.count(try stage.history.check(printsAll: stage.cluster.options.logsEvents) ? .explained : .undecided)
+        let isExplained = try stage.history.check(printsAll: stage.cluster.options.logsEvents) { span in
+            stage.plan.movesShards || stage.plan.splitsShards || stage.causes.hasFault(during: span)
+        }
+        stage.count(isExplained ? .explained : .undecided)
         if let unexplained { throw unexplained }
     }
 

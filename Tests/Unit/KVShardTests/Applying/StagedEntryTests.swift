@@ -42,6 +42,7 @@ import Testing
         entry.etcdWriter = try EtcdWriter(StoredEtcdRows(reader, homeBytesMax: nil), slot: slot)
         entry.etcdNews = EtcdNews(state: EtcdState(), leases: [])
         entry.events.append(.set, .empty)
+        entry.noteRemoval(of: .empty)
         (entry.expiredCount, entry.evictedCount, entry.recordedChanges) = (1, 1, [1])
         let refusal = entry.failedAsFull()
         entry.replies = [refusal]

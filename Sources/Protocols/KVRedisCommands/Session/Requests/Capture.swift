@@ -24,6 +24,8 @@ final class Capture {
     private var answerBytes = 0
     /// The number of WATCH conditions that precede the commands' requests.
     var checks = 0
+    /// Whether one of those conditions is an `Absence`.
+    var checksAbsence = false
     /// Whether there is one command, whose reply is not wrapped in an array.
     var isSingle = false
     /// Whether all requests only read, even if they go through the log.

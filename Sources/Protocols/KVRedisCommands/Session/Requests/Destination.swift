@@ -229,7 +229,8 @@ struct Destination: SessionPart {
         capture.mayTrim = items.contains { batch.items[$0].mayTrim }
         capture.onlyReads = batch.onlyReads(from: first)
         capture.changesNothing = stamp == nil && capture.onlyReads
-        let route = batch.atomicRoute(from: first, in: service.shardLayout)
+        var route = batch.atomicRoute(from: first, in: service.shardLayout)
+        if capture.checksAbsence, route == .transaction { route = .tried }
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
         let isUnloggedTransaction = route == .transaction && mayBeUnlogged && capture.changesNothing

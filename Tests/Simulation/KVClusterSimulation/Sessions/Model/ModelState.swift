@@ -3,7 +3,9 @@ struct ModelEvent {
     enum Action {
         case step(ModelStep)
         /// An EXEC; `mayAbort` is true if the outcome of one of its WATCH commands is not known.
-        case transaction([ModelStep], id: Int, mayAbort: Bool)
+        ///
+        /// `mayForget` is true if a shard may have restarted or moved since, and so lost its memory of removed keys.
+        case transaction([ModelStep], id: Int, mayAbort: Bool, mayForget: Bool)
         case watch(key: Int, transaction: Int)
         /// One of `count` parts of a request, whose replies add up to the request's reply.
         case share(ModelCommand, request: Int, count: Int)
@@ -84,12 +86,11 @@ struct ModelState {
 
     private mutating func apply(_ event: ModelEvent, _ choices: inout Choices) -> Bool {
         var mayCommit = true
-        if case .transaction(_, let id, let mayAbort) = event.action {
+        if case .transaction(_, let id, let mayAbort, let mayForget) = event.action {
             let own = records.watches.filter { $0.transaction == id }
             records.watches.subtract(own)
-            // As the manual says, a key that is absent at both WATCH and EXEC counts as unchanged.
-            mayCommit = !own.contains { $0.isChanged && (!$0.wasAbsent || store.exists($0.key)) }
-            if mayCommit, mayAbort || own.contains(where: \.isTouched) {
+            mayCommit = !own.contains(where: \.isChanged)
+            if mayCommit, mayAbort || own.contains(where: { $0.isTouched || $0.wasAbsent && mayForget }) {
                 mayCommit = event.reply.map { $0 != .null } ?? (choices.choose(among: 2) == 0)
             }
         }
@@ -97,6 +98,7 @@ struct ModelState {
             return event.reply.map { $0.hashValue == first } ?? true
         }
         let before = store.entries
+        store.changedKeys = []
         guard let reply = mayCommit ? run(event, &choices) : .null, reply == event.reply ?? reply else { return false }
         if let retried = event.retried { records.firstReplies[retried] = reply.hashValue }
         guard mayCommit, !event.writtenKeys.isEmpty else { return true }
@@ -108,7 +110,7 @@ struct ModelState {
     private mutating func run(_ event: ModelEvent, _ choices: inout Choices) -> RedisReply? {
         switch event.action {
         case .step(let step): return store.run(step, seen: event.reply, &choices)
-        case .transaction(let steps, _, _):
+        case .transaction(let steps, _, _, _):
             return .array(steps.indices.map { store.run(steps[$0], seen: event.reply?.element($0), &choices) })
         case .watch(let key, let transaction):
             records.watches.insert(Watch(transaction: transaction, key: key, wasAbsent: !store.exists(key)))
@@ -146,7 +148,7 @@ struct ModelState {
         if isChanged { storeHash ^= Self.hash(key, old) ^ Self.hash(key, store.entries[key]) }
         for var watch in records.watches where watch.key == key {
             records.watches.remove(watch)
-            (watch.isTouched, watch.isChanged) = (true, watch.isChanged || isChanged)
+            (watch.isTouched, watch.isChanged) = (true, watch.isChanged || isChanged || store.changedKeys.has(key))
             records.watches.insert(watch)
         }
     }

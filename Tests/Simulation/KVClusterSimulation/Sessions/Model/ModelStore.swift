@@ -30,6 +30,8 @@ struct ModelStore {
     }
 
     var entries: [Entry]
+    /// The keys that commands have changed, even if later commands have changed them back.
+    var changedKeys: NumberSet = []
     /// Whether a command has exceeded a limit, so that its request cannot have taken effect.
     private(set) var isOverLimit = false
 
@@ -60,6 +62,8 @@ struct ModelStore {
     }
 
     mutating func run(_ command: ModelCommand, seen: RedisReply?, _ choices: inout Choices) -> RedisReply {
+        let before = command.verb.isReadOnly ? [] : command.keys.map { ($0, entries[$0]) }
+        defer { changedKeys.formUnion(NumberSet(numbers: before.filter { entries[$0] != $1 }.map(\.0))) }
         do {
             return try perform(command, seen: seen, &choices)
         } catch {

@@ -101,10 +101,12 @@ final class SessionHistory {
     }
 
     /// Judges all replies; returns false if the search gave up.
+    ///
+    /// `mayForget` tells whether a shard may have lost its memory of removed keys within a span of time.
     /// - Throws: `SimulationViolation` if no order of the requests explains their replies.
-    func check(printsAll: Bool) throws -> Bool {
+    func check(printsAll: Bool, mayForget: (ClosedRange<UInt64>) -> Bool) throws -> Bool {
         printAll(if: printsAll)
-        var search = OrderSearch(events() + exchanges.indices.compactMap { refusal(of: $0) ?? expiry(of: $0) })
+        var search = OrderSearch(events(mayForget) + exchanges.indices.compactMap { refusal(of: $0) ?? expiry(of: $0) })
         switch search.run(from: ModelState(keyCount: keys.count)) {
         case .explained: return true
         case .impossible(let event, let state): throw SessionInvariant.replies.violation(report(event, state))
@@ -114,7 +116,7 @@ final class SessionHistory {
         }
     }
 
-    private func events() -> [OrderSearch.Event] {
+    private func events(_ mayForget: (ClosedRange<UInt64>) -> Bool) -> [OrderSearch.Event] {
         var attempts: [Int: Int] = [:]
         var executed: Set<Int> = []
         var watches: [Int: [Exchange]] = [:]
@@ -132,7 +134,8 @@ final class SessionHistory {
                 let action = ModelEvent.Action.watch(key: key, transaction: id)
                 models = [ModelEvent(action: action, reply: .ok, keys: NumberSet(numbers: [key]), writtenKeys: [])]
             case .transaction(let steps, let id):
-                models = transaction(steps, id: id, exchange, watches: watches[id] ?? [])
+                let forgets = watches[id]?.first.map { mayForget(time(of: $0.arrived)...time(of: exchange.answered)) }
+                models = transaction(steps, id: id, exchange, watches: watches[id] ?? [], mayForget: forgets == true)
             case .step(.command(let command)) where command.verb.isBlocking:
                 models = blocking(command, exchange.reply, request: index)
             case .step(.command(let command)) where command.verb == .dbsize && mayMeetLocks(exchange): return []
@@ -244,7 +247,13 @@ final class SessionHistory {
         event(.step(.command(command)), [command], reply)
     }
 
-    private func transaction(_ steps: [ModelStep], id: Int, _ exchange: Exchange, watches: [Exchange]) -> [ModelEvent] {
+    private func transaction(
+        _ steps: [ModelStep],
+        id: Int,
+        _ exchange: Exchange,
+        watches: [Exchange],
+        mayForget: Bool
+    ) -> [ModelEvent] {
         var reply = exchange.reply
         guard reply?.isRefusal != true else { return [] }
         if let replies = reply?.elements, replies.count == steps.count {
@@ -253,7 +262,8 @@ final class SessionHistory {
             if onlyReads, replies.contains(where: \.isAtLimit) { return [] }
             reply = .array(zip(steps, replies).map { $0.canonical($1) })
         }
-        let action = ModelEvent.Action.transaction(steps, id: id, mayAbort: watches.contains { $0.reply != .ok })
+        let mayAbort = watches.contains { $0.reply != .ok }
+        let action = ModelEvent.Action.transaction(steps, id: id, mayAbort: mayAbort, mayForget: mayForget)
         var whole = event(action, steps.flatMap(\.commands), reply)
         for watch in watches {
             if case .watch(let key, _) = watch.request { whole.keys.formUnion(NumberSet(numbers: [key])) }
