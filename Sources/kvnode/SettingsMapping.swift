@@ -144,6 +144,7 @@ extension NodeConfiguration {
         settings.unreadBytesMax = min(settings.unreadBytesMax, buffers.bytesMax / 4)
         settings.trackedBytesMax = min(settings.trackedBytesMax, buffers.bytesMax / 2)
         settings.scripts.loadedBytesMax = limits.loadedScriptBytes
+        settings.scripts.rollsBackErrors = respLimits.rollsBackScripts
         settings.scripts.stepsMax = limits.scriptSteps
         settings.scripts.millisecondsMax = Int(limits.scriptTime.wholeNanoseconds / 1_000_000)
         settings.scripts.memoryBytesMax = memoryPlan.scriptBytes

@@ -17,7 +17,7 @@ BAD_SCORES = [b"nan", b"abc", b"", b" 1", b"1 ", b"(1"]
 BAD_INTEGERS = [b"abc", b"", b"1.5", b"+1", b"01", b"9223372036854775808"]
 MATCHES = [b"*", b"a", b"[a-c]", b"1*", b"*1", b"?", b"nothing"]
 GROWN_COUNT_MAX = 3_500
-# Each gets a hash, a list, a set and a sorted set as keys, then two members. None writes before a command that may fail.
+# Each gets a hash, a list, a set and a sorted set as keys, then two members.
 SCRIPTS = [
     b"redis.call('HSET', KEYS[1], ARGV[1], ARGV[2]) return {redis.call('HGET', KEYS[1], ARGV[1]), redis.call('HLEN', KEYS[1])}",
     b"for i = 1, 6 do redis.call('RPUSH', KEYS[2], ARGV[1] .. i) end return redis.call('LRANGE', KEYS[2], -8, -1)",

@@ -11,7 +11,7 @@ DECIMALS = [b"0", b"1.5", b"-1.5", b"0.25", b"3.0e3", b".5", b"5.", b"+1", b"1 "
 VALUES = [b"", b"v", b"hello world", b"10", b"-1", b"3.0", b"\x00\xff\r\n", b"x" * 44, b"y" * 45, b"007", b"z" * 300]
 PATTERNS = [b"*", b"{k}*", b"*a", b"{k}?", b"{k}[a-c]", b"{k}[^a]", b"{k}[c-a]", b"[", b"\\{k}a", b"{k}\\", b"", b"**", b"{k}[", b"{k}[]",
             b"{k}\\*\\?\\[x\\]", b"{k}[a-", b"*\xff"]
-# Of two keys and two arguments. None writes before a command that may fail: a script that ends with an error changes nothing here.
+# Of two keys and two arguments.
 SCRIPTS = [
     b"return redis.call('GET', KEYS[1])", b"return redis.call('SET', KEYS[1], ARGV[1])", b"return redis.call('INCRBY', KEYS[1], ARGV[1])",
     b"return redis.pcall('INCRBY', KEYS[1], ARGV[1])", b"return {redis.pcall('DECRBY', KEYS[1], ARGV[1]), 1}",
@@ -20,6 +20,7 @@ SCRIPTS = [
     b"return {redis.call('EXISTS', KEYS[1], KEYS[2]), redis.call('TYPE', KEYS[1]), redis.call('MGET', KEYS[1], KEYS[2])}",
     b"redis.call('SET', KEYS[1], ARGV[1], 'EX', 100) return redis.call('TTL', KEYS[1])",
     b"redis.call('MSET', KEYS[1], ARGV[1], KEYS[2], ARGV[2]) return redis.call('GETRANGE', KEYS[1], 0, 3)",
+    b"redis.call('SET', KEYS[1], ARGV[1]) return redis.call('INCRBY', KEYS[2], ARGV[2])", b"redis.call('DEL', KEYS[1]) error('stop')",
     b"redis.call('SETRANGE', KEYS[1], 3, ARGV[1]) return redis.call('GETSET', KEYS[1], 'x')",
     b"return {tonumber(ARGV[1]), ARGV[1] .. ARGV[2], #ARGV[1], ARGV[1] == ARGV[2], ARGV[1] < ARGV[2]}",
     b"return {ARGV[1]:upper(), ARGV[1]:sub(2, -2), ARGV[1]:reverse(), ARGV[1]:byte()}", b"return ARGV[1] + ARGV[2]", b"return -ARGV[1]",

@@ -111,6 +111,7 @@ package struct NodeConfiguration: Sendable, Equatable {
         package var keyspaceEvents: String?
         package var leaseReads = false
         package var coordinatesPipelines = true
+        package var rollsBackScripts = false
     }
     /// The settings under `http`, other than its addresses.
     package struct HTTPLimits: Sendable, Equatable {

@@ -62,6 +62,13 @@ extension Schema {
                 + "three commits. The pipeline's slots are locked meanwhile, and stay locked if shard 0's group then "
                 + "loses its majority."
         ),
+        .flag(
+            "resp.roll_back_scripts",
+            \.respLimits.rollsBackScripts,
+            "false",
+            "Undoes the writes and messages of a script or function that raises an error, although Redis keeps them. "
+                + "The node that runs the script decides, so set the same value on all nodes."
+        ),
         .optionalAddress("resp_cluster.listen", \.respCluster.listen, "The listener is off.", listen),
         .advertise("resp_cluster.advertise", \.respCluster.advertise, insteadOf: "resp_cluster.listen"),
         .optionalAddress("resp_sentinel.listen", \.respSentinel.listen, "The listener is off.", listen),

@@ -399,6 +399,12 @@ package final class RESPShared: Sendable {
         }
     }
 
+    /// The slots that the listings in a script of `client` cover, on the cluster listener.
+    func listingScope(of client: ClientInfo, by map: ClusterMap) -> ListingScope {
+        let scans = registry.state.withLock { $0.scanScope }
+        return .slots(own: map.ownSlots, scanned: scans.slots(map, connectedAt: client.connectedAt))
+    }
+
     package var clientCount: Int { registry.state.withLock { $0.members.count } }
 
     /// Whether a user exists; `default` always does, because unauthenticated clients have that name.

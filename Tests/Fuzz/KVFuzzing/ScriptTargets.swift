@@ -31,7 +31,9 @@ enum ScriptTargets {
         var requests: [UInt8] = []
         for hasSource in [true, false] {
             var (program, batch) = ([UInt8](), RequestBatch())
-            ScriptProgram(order, user: nil, isBrief: false).append(to: &program, withSource: hasSource)
+            let scope: ListingScope =
+                hasSource ? .slots(own: SlotSet([0...9]), scanned: SlotSet([0...9, 20...29])) : .notSent
+            ScriptProgram(order, user: nil, isBrief: false, scope: scope).append(to: &program, withSource: hasSource)
             batch.program(program, key: .empty, tag: 0)
             requests.append(lengthPrefixed: batch.bytes)
         }

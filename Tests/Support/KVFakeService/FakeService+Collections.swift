@@ -86,17 +86,18 @@ private final class FakeProgramKeys: ProgramKeys {
 
     var time: UInt64 { state.now }
 
-    func countKeys(of _: Database?) -> KeyCensus {
+    func countKeys(of _: Database?, slots: SlotSet?) -> KeyCensus {
         var census = KeyCensus()
-        for key in state.rows.keys {
+        for key in state.rows.keys where slots?.contains(key) != false {
             guard let row = state.row(of: key[...]) else { continue }
             census.add(KeyCensus.Count(expiresAt: row.expiresAt), toDatabase: Database(of: key).number)
         }
         return census
     }
 
-    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) {
+    func visitKeys(in range: KeyRange, slots: SlotSet?, _ body: (_ key: [UInt8], ValueType) -> Bool) {
         for key in state.rows.keys.sorted(by: { $0.lexicographicallyPrecedes($1) }) where range.contains(key) {
+            guard slots?.contains(key) != false else { continue }
             if let row = state.row(of: key[...]), !body(key, row.kind.type) { return }
         }
     }

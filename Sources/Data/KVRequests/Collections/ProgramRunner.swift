@@ -26,12 +26,18 @@ package protocol ProgramKeys: AnyObject {
     func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void)
 
     /// Counts the keys of a database, or of all databases, with the program's own changes.
-    func countKeys(of database: Database?) throws(ServiceError) -> KeyCensus
+    ///
+    /// Here and in `visitKeys`, `slots` selects the shards that have any of these slots; nil selects all shards.
+    func countKeys(of database: Database?, slots: SlotSet?) throws(ServiceError) -> KeyCensus
 
     /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///
     /// If a later call continues where this call stopped, it can miss keys that were created between the two calls.
-    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError)
+    func visitKeys(
+        in range: KeyRange,
+        slots: SlotSet?,
+        _ body: (_ key: [UInt8], ValueType) -> Bool
+    ) throws(ServiceError)
 }
 
 extension ProgramKeys {

@@ -153,12 +153,16 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         perform(request, bytes, body)
     }
 
-    package func countKeys(of database: Database?) throws(ServiceError) -> KeyCensus {
-        try trial.countKeys(of: database)
+    package func countKeys(of database: Database?, slots: SlotSet?) throws(ServiceError) -> KeyCensus {
+        try trial.countKeys(of: database, slots: slots)
     }
 
-    package func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType) -> Bool) throws(ServiceError) {
-        try trial.visitKeys(in: range, body)
+    package func visitKeys(
+        in range: KeyRange,
+        slots: SlotSet?,
+        _ body: (_ key: [UInt8], ValueType) -> Bool
+    ) throws(ServiceError) {
+        try trial.visitKeys(in: range, slots: slots, body)
     }
 
     // MARK: Requests

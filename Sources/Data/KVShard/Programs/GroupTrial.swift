@@ -49,7 +49,7 @@ package final class GroupTrial<Store: RowStore> {
     package internal(set) var spansSlots = false
     private(set) var workBytesLeft = 0
     /// The state of the current job's most recent key scan, if that scan stopped before the end of its range.
-    var pausedListing: (rest: KeyRange, merge: KeyMerge<Store>)?
+    var pausedListing: (rest: KeyRange, slots: SlotSet?, merge: KeyMerge<Store>)?
     let group: GroupID
     let locate: ShardLocator
     let limits: AtomicLimits

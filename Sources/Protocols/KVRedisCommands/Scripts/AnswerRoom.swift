@@ -43,7 +43,7 @@ struct AnswerRoom {
 
     /// Whether a leader's answer is the script's own, and needs no reservation.
     static func isShortAndFinal(_ answer: UnsafeRawBufferPointer) -> Bool {
-        answer.count <= freeBytes && answer.first ?? marker != marker
+        answer.count <= freeBytes && answer.count > 1 && answer[0] != marker
     }
 
     /// Decodes the size from an answer that was built by the `refusal` method; returns nil for any other answer.

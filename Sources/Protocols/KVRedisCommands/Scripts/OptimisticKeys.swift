@@ -6,8 +6,10 @@ enum ScriptInterruption: Error, Equatable {
     /// The script must move to the leader, because this key is a collection or a long string, is in another slot, or
     /// exceeds the key limit.
     case needsLeader([UInt8])
-    /// A Redis Cluster client has accessed keys in more than one slot.
+    /// A Redis Cluster client has accessed keys in more than one slot, while a node runs an older release.
     case crossSlot
+    /// The script lists keys, and must be sent again with its `ListingScope`.
+    case needsScope
     /// The leader undoes the run, because the key is locked, is in a moving shard, or belongs to another group.
     case undone(ServiceError)
 }
@@ -29,16 +31,18 @@ protocol ScriptKeys {
     mutating func serve(_ request: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws
     /// Like `serve`, for a command that has not been encoded.
     mutating func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void) throws
+    /// The slots that a new listing covers; nil means all slots.
+    func listedSlots(forScan isScan: Bool) throws(ScriptInterruption) -> SlotSet?
     /// Visits the stored keys in a range in ascending order, until `body` returns false.
     ///
     /// The type is nil if the script's user may not read the key.
     ///
     /// - Throws: a `ScriptInterruption` or a `RESPError`.
-    mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws
+    mutating func visitKeys(in range: KeyRange, slots: SlotSet?, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws
     /// Counts the keys of a database, or of all databases.
     ///
     /// - Throws: a `ScriptInterruption` or a `RESPError`.
-    func countKeys(of database: Database?) throws -> KeyCensus
+    func countKeys(of database: Database?, slots: SlotSet?) throws -> KeyCensus
 }
 
 /// A script's private copy of its keys: the values that were read, plus the script's own changes.
@@ -136,11 +140,16 @@ struct OptimisticKeys: ScriptKeys {
 
     // MARK: Requests
 
-    func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
+    /// The listing moves the script to the leader anyway.
+    func listedSlots(forScan isScan: Bool) -> SlotSet? { nil }
+
+    func visitKeys(in range: KeyRange, slots: SlotSet?, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
         throw ScriptInterruption.needsLeader(range.start)
     }
 
-    func countKeys(of database: Database?) throws -> KeyCensus { throw ScriptInterruption.needsLeader([]) }
+    func countKeys(of database: Database?, slots: SlotSet?) throws -> KeyCensus {
+        throw ScriptInterruption.needsLeader([])
+    }
 
     func serve(call: CollectionCall, _ body: (borrowing Reply) -> Void) throws {
         throw ScriptInterruption.needsLeader(Array(call.key))

@@ -19,7 +19,7 @@ import Synchronization
 /// That works for short scripts on the strings of one slot, and others move to the leader. With a
 /// `busy-reply-threshold`, a long script first gets one run on a thread of this node, where it can be killed.
 ///
-/// A script is atomic even if it fails. See docs/design/scripts.md.
+/// See docs/design/scripts.md.
 ///
 /// SENDABLE: after `begin`, used only on its session's event loop, except for the methods of `ReplySink`.
 final class ScriptCall: ReplySink, @unchecked Sendable {
@@ -33,6 +33,8 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     private var slot: Slot? { keys.first.map { Slot(key: $0) } }
     private var placement: ScriptPlacement
     private var room: AnswerRoom
+    /// Set once the leader has asked for the slots that the script lists.
+    private var scope: ListingScope?
     private var isInGate = false
     private var hasStoppedSequence = false
     /// How the script was last sent to a leader; only one attempt is in flight at a time.
@@ -403,7 +405,12 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         // DBSIZE and `KEYS *` name no key. For a user with ACL selectors, the selectors authorize these commands, so no
         // key is checked here. The script then keeps the lower limits of `ScriptSettings.brief`.
         let checked = key.flatMap { session.service.permit == nil || !Database.name(of: $0).isEmpty ? $0 : nil }
-        let program = try session.scripts.program(order, undeclaredKey: checked, answerBytesMax: answerBytesMax)
+        let program = try session.scripts.program(
+            order,
+            scope: scope ?? session.scripts.initialScope,
+            undeclaredKey: checked,
+            answerBytesMax: answerBytesMax
+        )
         var start = 0
         func add(routedBy key: UnsafeRawBufferPointer) {
             batch.program(key: key, tag: 0) { bytes in
@@ -446,7 +453,20 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
             if let bytes = AnswerRoom.refusedBytes(in: answer) {
                 return reserve(bytes) { [self] in sendToLeader(of: key) }
             }
+            if answer == ListingScope.question {
+                return findScope { [self] in sendToLeader(of: key, withSource: hasSource) }
+            }
             if answer.isEmpty, !hasSource { sendToLeader(of: key, withSource: true) } else { end(answer) }
+        }
+    }
+
+    private func findScope(then next: @escaping @Sendable () -> Void) {
+        let (shared, eventLoop) = (session.shared, session.loop.eventLoop)
+        shared.findMap(on: eventLoop) { [self] map in
+            eventLoop.executeFairly { [self] in
+                scope = shared.listingScope(of: session.info, by: map)
+                next()
+            }
         }
     }
 

@@ -1,7 +1,6 @@
 /// The flags of a script or a function, as in Redis 7.
 ///
-/// The raw values are persisted with function libraries. The flags `allow-stale` and `allow-cross-slot-keys` have no
-/// effect.
+/// The raw values are persisted with function libraries. The flag `allow-stale` has no effect.
 struct ScriptFlags: OptionSet, Sendable {
     /// The names of the flags, ordered by bit position.
     private static let names = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"]
@@ -9,6 +8,7 @@ struct ScriptFlags: OptionSet, Sendable {
     static let noWrites = ScriptFlags(rawValue: 1 << 0)
     static let allowOOM = ScriptFlags(rawValue: 1 << 1)
     static let noCluster = ScriptFlags(rawValue: 1 << 3)
+    static let allowCrossSlotKeys = ScriptFlags(rawValue: 1 << 4)
 
     let rawValue: UInt8
 

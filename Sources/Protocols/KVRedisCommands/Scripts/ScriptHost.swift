@@ -5,9 +5,11 @@ import KVTelemetry
 import NIOCore
 
 enum ScriptOutcome {
-    /// The script succeeded with this RESP reply; the actions must run after its writes have taken effect.
+    /// The script ended with this RESP reply, which may be an error that it has raised.
+    ///
+    /// The actions must run after its writes have taken effect.
     case answer([UInt8], actions: [@Sendable () -> Void])
-    /// The script failed with this error line.
+    /// The script failed with this error line, and has no effect; a transaction around it continues.
     case failure(String)
     /// The script hit a limit, which may be higher at the leader; the string is the error line.
     case exhausted(String)
@@ -15,6 +17,11 @@ enum ScriptOutcome {
     case refused(String)
     case interrupted(ScriptInterruption)
 }
+
+/// The commands that a script may call in Redis, but not in kv.
+private let commandsOnlyInRedis: Set = [
+    "flushall", "flushdb", "lastsave", "lolwut", "migrate", "randomkey", "slowlog", "swapdb",
+]
 
 /// Runs a script once, and serves its commands from `keys`.
 final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
@@ -46,6 +53,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private var refusesGrowth: Bool
     /// Why the script was interrupted.
     private var earlyEnd: ScriptOutcome?
+    /// The last error for one of `commandsOnlyInRedis`.
+    private var lackedCommandLine: String?
     /// The current command's index in the table, and whether it was allowed to run.
     private var attempt: (index: Int, isAdmitted: Bool)?
     /// Whether the current command's reply is a value in the arena, instead of RESP in `output`.
@@ -94,7 +103,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         case .malformed(let reason): return .failure("ERR Error compiling script (new function): \(reason)")
         case .failed(let error, let line):
             buffers.tally.passOnError(error.utf8)
-            return .failure(error + place(line))
+            return outcome(ofError: error, at: line)
         case .exceeded(.reply, _): return endAtLongReply ?? .refused(longReplyLine)
         case .exceeded(let resource, let line):
             isOutOfTime = resource == .time
@@ -104,6 +113,14 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             guard let earlyEnd else { preconditionFailure("only the host interrupts a script") }
             return earlyEnd
         }
+    }
+
+    private func outcome(ofError error: String, at line: Int) -> ScriptOutcome {
+        // Redis would have run the rest of this script, so its first half must not stay.
+        if let lackedCommandLine, error.contains(lackedCommandLine) { return .refused(error + place(line)) }
+        if settings.rollsBackErrors { return .failure(error + place(line)) }
+        let answer = [UInt8](errorLine: error + place(line))
+        return .answer(reads?.prepended(to: answer) ?? answer, actions: actions)
     }
 
     private var longReplyLine: String {
@@ -208,18 +225,24 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         session.shared.table.unsupportedLine(arguments.shown(0, bytesMax: 128).lowercased())
     }
 
+    /// The error for a command that scripts cannot call; `redis.pcall` can catch it, to try another command.
+    private func refuse(_ arguments: Arguments, _ line: String) -> RESPError {
+        if commandsOnlyInRedis.contains(arguments.shown(0, bytesMax: 128).lowercased()) { lackedCommandLine = line }
+        return .own(line)
+    }
+
     /// `redis.call` and `redis.pcall`.
     private func perform(_ arguments: Arguments, of request: ScriptRequest, _ reply: ScriptReplyArena) throws {
         let (table, isRESP3) = (session.shared.table, request.isRESP3)
         guard let index = table.find(arguments[0]) else {
-            throw RESPError.own(refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
+            throw refuse(arguments, refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
         }
         attempt = (index, false)
         let entry = table.entries[index]
         let listsKeys = !entry.isPlainInScripts && (arguments.matches(0, "KEYS") || arguments.matches(0, "SCAN"))
         let asksServer = entry.flags.contains(.alone) && ScriptInfo.answers(arguments)
         if !entry.isPlainInScripts, let reason = table.commands[index].reasonAgainstScripts, !listsKeys, !asksServer {
-            throw RESPError.own("ERR This Redis command is not allowed from script: \(reason)")
+            throw refuse(arguments, "ERR This Redis command is not allowed from script: \(reason)")
         }
         guard entry.accepts(argumentCount: arguments.count) else {
             throw RESPError.own("ERR Wrong number of args calling Redis command from script")
@@ -247,7 +270,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             return try serve(call, isRESP3: isRESP3, reply)
         }
         if asksServer {
-            return try ScriptInfo(session: session).answer(arguments, from: keys, order, isRESP3: isRESP3, to: &output)
+            return try ScriptInfo(session: session).answer(arguments, from: keys, isRESP3: isRESP3, to: &output)
         }
         if listsKeys {
             return try listing.answer(
@@ -363,6 +386,15 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         let capture = translate(index, arguments, isRESP3: false)
         let isRefused = capture.parts.contains { $0.answer?.readableBytesView.starts(with: "-NOPERM".utf8) ?? false }
         return !isRefused && session.service.mayDo(session.pipeline.batch)
+    }
+}
+
+extension [UInt8] {
+    /// An error reply in RESP.
+    init(errorLine line: String) {
+        var output = ByteBuffer()
+        output.writeError(line)
+        self.init(output.readableBytesView)
     }
 }
 

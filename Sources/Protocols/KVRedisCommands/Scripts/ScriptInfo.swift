@@ -17,20 +17,20 @@ struct ScriptInfo: SessionPart {
     func answer(
         _ arguments: Arguments,
         from keys: some ScriptKeys,
-        _ order: ScriptOrder,
         isRESP3: Bool,
         to output: inout ByteBuffer
     ) throws {
         guard arguments.matches(0, "INFO") else {
             guard service.mayCount else { throw RESPError(ClientSession.countingDeniedError) }
-            return output.writeNumber(Int64(clamping: try keys.countKeys(of: database)[database].keys))
+            let census = try keys.countKeys(of: database, slots: keys.listedSlots(forScan: false))
+            return output.writeNumber(Int64(clamping: census[database].keys))
         }
         guard let status = shared.latestStatus else { throw RESPError.line("TRYAGAIN the node is still starting") }
         let sections = InfoWriter.sections(in: arguments)
         var census: KeyCensus?
-        if service.mayCount, sections.contains("keyspace"), !order.isOfOneSlot {
-            census = try keys.countKeys(of: nil)
-        } else if service.mayCount, sections.contains("keyspace") || InfoWriter.showsKeyspace(sections) {
+        if service.mayCount, sections.contains("keyspace") {
+            census = try keys.countKeys(of: nil, slots: keys.listedSlots(forScan: false))
+        } else if service.mayCount, InfoWriter.showsKeyspace(sections) {
             census = previousCount(status)
         }
         // A script at the leader has no connection, and so no port.

@@ -56,12 +56,23 @@ struct ScriptLauncher: CommandHandlers {
             isReadOnly: input.isReadOnly || flags.contains(.noWrites),
             database: database,
             isRESP3: isRESP3,
-            isOfOneSlot: shared.settings.isRedirecting,
+            isOfOneSlot: shared.settings.isRedirecting && !maySpanSlots(script, flags),
             isOverDataLimit: try session.admission.isOverDataLimit(for: script, flags, isReadOnly: input.isReadOnly),
             lacksReplicas: try session.admission.lacksReplicas(for: script, flags, isReadOnly: input.isReadOnly),
             isNamedReadOnly: input.isReadOnly,
             trackingMark: session.tracking.tracker?.scriptMark
         )
+    }
+
+    /// As in Redis Cluster, a script without a shebang line may use undeclared keys of other slots.
+    private func maySpanSlots(_ script: CachedScript, _ flags: ScriptFlags) -> Bool {
+        service.shardLayout.speaksVersion2
+            && (flags.contains(.allowCrossSlotKeys) || !ScriptHeader.begins(script.source))
+    }
+
+    /// The scope with which a script is first sent; an older leader could not decode that of the cluster listener.
+    var initialScope: ListingScope {
+        shared.settings.isRedirecting && service.shardLayout.speaksVersion2 ? .notSent : .all
     }
 
     /// Starts a script once the earlier commands are answered, or in a sequence with them.
@@ -95,9 +106,11 @@ struct ScriptLauncher: CommandHandlers {
     func addToTransaction(_ order: ScriptOrder) throws(RESPError) {
         var (first, program): ([UInt8]?, [UInt8]) = (nil, [])
         order.visitStoredKeys(first: 1) { first = Array($0) }
-        // The leader cannot ask for a source in the middle of a transaction, so the script's first call has it.
+        // The leader cannot ask in the middle of a transaction, so each call has the slots, and the first has the source.
+        var scope = initialScope
+        if scope == .notSent, let map = shared.clusterMap { scope = shared.listingScope(of: info, by: map) }
         try session.destination.addScript(order.script) { isShared throws(RESPError) in
-            try self.program(order).append(to: &program, withSource: !isShared)
+            try self.program(order, scope: scope).append(to: &program, withSource: !isShared)
             try requireRoom(forProgramOf: program.count)
         }
         let detail = Aggregate(parts: 1, keepsValues: false)
@@ -114,7 +127,7 @@ struct ScriptLauncher: CommandHandlers {
     /// Whether a call's stored keys are in several groups, or a similar call has recently used several groups.
     func needsCoordinator(_ order: ScriptOrder, routedBy slot: Slot) -> Bool {
         let layout = service.shardLayout
-        guard layout.coordinates, !order.isOfOneSlot else { return false }
+        guard layout.coordinates, !shared.settings.isRedirecting else { return false }
         return layout.needsCoordinator(for: order.slots)
             || shared.spanningScripts.contains(order.call(routedBy: slot), now: shared.settings.now())
     }
@@ -125,6 +138,7 @@ struct ScriptLauncher: CommandHandlers {
     /// other writes of its group. If the script names no key, `undeclaredKey` is checked instead.
     func program(
         _ order: ScriptOrder,
+        scope: ListingScope,
         undeclaredKey: [UInt8]? = nil,
         answerBytesMax: Int? = nil
     ) throws(RESPError) -> ScriptProgram {
@@ -134,7 +148,13 @@ struct ScriptLauncher: CommandHandlers {
             guard isAllowed else { throw RESPError(ClientSession.deniedError) }
         }
         let isBrief = order.words.keyCount == 0 && undeclaredKey == nil && !service.mayUse(.empty)
-        return ScriptProgram(order, user: service.principal, isBrief: isBrief, answerBytesMax: answerBytesMax)
+        return ScriptProgram(
+            order,
+            user: service.principal,
+            isBrief: isBrief,
+            answerBytesMax: answerBytesMax,
+            scope: scope
+        )
     }
 
     func requireRoom(forProgramOf byteCount: Int) throws(RESPError) {

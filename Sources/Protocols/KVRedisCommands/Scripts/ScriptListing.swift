@@ -38,7 +38,8 @@ struct ScriptListing {
     ) throws {
         guard arguments.matches(0, "SCAN") else {
             let pattern = try GlobPattern(argument: Array(arguments[1]))
-            let all = try keys.page(in: database, matching: pattern, bytesMax: bytesMax)
+            let slots = try keys.listedSlots(forScan: false)
+            let all = try keys.page(in: database, slots: slots, matching: pattern, bytesMax: bytesMax)
             guard all.rest == nil else {
                 throw RESPError.line(
                     "ERR the keys take over \(bytesMax) bytes; use SCAN, or raise limits.script_memory"
@@ -51,25 +52,31 @@ struct ScriptListing {
             throw RESPError.own("ERR this server keeps no cursors for scripts; use KEYS")
         }
         let options = try ScanOptions(arguments)
+        let scope = try keys.listedSlots(forScan: true)
         // Looking up another node's cursor blocks the thread, so it must not happen on an event loop. Reading an empty
         // page first forces the script to move to the leader.
         //
         // If the cursor is unknown, restart the scan; SCAN is allowed to repeat keys. An error would permanently break
         // a script that saves its cursor between calls.
-        if positions.isForeign(cursor) { _ = try keys.page(in: database, matching: nil, count: 0, bytesMax: bytesMax) }
+        if positions.isForeign(cursor) {
+            _ = try keys.page(in: database, slots: scope, matching: nil, count: 0, bytesMax: bytesMax)
+        }
         let found = positions.isForeign(cursor) ? ask(service, for: cursor) : positions.find(cursor)
         if found == nil, cursor != 0 { hasRestarted = true }
-        let start = found.map { ScanPosition($0).key } ?? []
+        let start = found.map(ScanPosition.init) ?? ScanPosition([], scope)
+        // A scan keeps its slots, so that it misses no key if leadership moves between two calls of the script.
+        let slots = scope == nil ? nil : start.slots
         let page = try keys.page(
             in: database,
+            slots: slots,
             matching: options.pattern,
             options.types,
-            from: start,
+            from: start.key,
             count: options.count,
             bytesMax: bytesMax
         )
         output.writeArrayHead(2)
-        output.writeBulk(String(advance(cursor, to: page.rest, positions)))
+        output.writeBulk(String(advance(cursor, to: page.rest.map { ScanPosition($0, slots).bytes }, positions)))
         page.write(to: &output)
     }
 
@@ -120,6 +127,7 @@ extension ScriptKeys {
     /// Looks at up to `count` keys, and returns the names that match.
     fileprivate mutating func page(
         in database: Database,
+        slots: SlotSet?,
         matching pattern: GlobPattern?,
         _ types: [ValueType] = ValueType.allCases,
         from start: [UInt8] = [],
@@ -130,7 +138,7 @@ extension ScriptKeys {
         let unread = KeyRange(start: database.stored(start), end: nil)
         for range in database.ranges(ofNames: pattern?.prefix ?? []).compactMap(unread.intersection)
         where page.rest == nil {
-            try visitKeys(in: range) { key, type in
+            try visitKeys(in: range, slots: slots) { key, type in
                 guard seen < count, page.names.readableBytes < bytesMax else {
                     page.rest = last + [0]
                     return false

@@ -113,6 +113,7 @@ struct ScriptPlacement {
             return .waitForRoom(then: .leader)
         case .interrupted(.needsLeader(let key)): return .move(move(needing: key, isPreference: false))
         case .interrupted(.crossSlot): return .fail(RESPError.crossSlot.text)
+        case .interrupted(.needsScope): return .move(move(isPreference: false))
         case .interrupted(.undone(let error)): return .fail(error.respLine)
         case .exhausted(_, mayRunLonger: true):
             if hasGuessed || hasHadThread { return .move(moveByPreference()) }

@@ -13,7 +13,7 @@ struct ScriptOrder: Sendable {
     let isReadOnly: Bool
     let database: Database
     let isRESP3: Bool
-    /// Whether all keys must be in one slot, as for clients of Redis Cluster.
+    /// Whether all keys must be in one slot, as in Redis Cluster for a script with flags.
     let isOfOneSlot: Bool
     /// Whether the data limit is exceeded.
     ///
@@ -57,8 +57,8 @@ struct ScriptOrder: Sendable {
 
 // The format in which a script is sent to the leader; it is never stored. docs/formats/collections.md
 //
-//   u8 flags · u8 database · digest · source · function · user · varint credential version · varint key count ·
-//   repeated: key or argument
+//   u8 flags · database and `ListingScope` · digest · source · function · user · varint credential version ·
+//   varint key count · repeated: key or argument
 //   flags   1 read-only · 2 RESP3 · 4 one slot · 8 brief limits · 16 has source · 32 reports reads ·
 //           64 over the data limit · 128 too few replicas
 //
@@ -90,8 +90,11 @@ struct ScriptProgram {
     ///
     /// A run that exceeds it has no effect, and returns `AnswerRoom.refusal`.
     let answerBytesMax: Int?
+    let scope: ListingScope
 
-    init(_ order: ScriptOrder, user: Principal?, isBrief: Bool, answerBytesMax: Int? = nil) {
+    init(_ order: ScriptOrder, user: Principal?, isBrief: Bool, answerBytesMax: Int? = nil, scope: ListingScope = .all)
+    {
+        self.scope = scope
         (self.order, self.user, self.isBrief, self.answerBytesMax) = (order, user, isBrief, answerBytesMax)
     }
 
@@ -109,7 +112,7 @@ struct ScriptProgram {
         let flags = Flags(rawValue: try reader.readByte())
         // Before feature level 5, this byte held the digest's length. An invalid database number therefore indicates an
         // older sender.
-        guard let database = Database(try reader.readByte()) else {
+        guard case (let database?, let scope) = try ListingScope.read(&reader) else {
             throw RESPError.line("ERR the script came through a node of an earlier version; finish the upgrade")
         }
         let (digestBytes, source) = (try reader.readLengthPrefixed(), try reader.readLengthPrefixed())
@@ -143,7 +146,7 @@ struct ScriptProgram {
             trackingMark: flags.contains(.reportsReads) ? 0 : nil
         )
         user = name.map { Principal($0, credentialVersion: credentialVersion) }
-        isBrief = flags.contains(.brief)
+        (isBrief, self.scope) = (flags.contains(.brief), scope)
     }
 
     /// Finds the source that belongs to a digest among the programs of a transaction.
@@ -158,7 +161,7 @@ struct ScriptProgram {
             }
             var reader = ByteReader(code)
             let flags = Flags(rawValue: try reader.readByte())
-            _ = try reader.readByte()
+            _ = try ListingScope.read(&reader)
             if flags.contains(.hasSource), try reader.readLengthPrefixed().elementsEqual(digest) {
                 return try reader.readLengthPrefixed()
             }
@@ -170,7 +173,7 @@ struct ScriptProgram {
     static func storedKeys(in bytes: UnsafeRawBufferPointer) throws(DecodingError) -> [[UInt8]] {
         var reader = ByteReader(bytes)
         _ = try reader.readByte()
-        guard let database = Database(try reader.readByte()) else { return [] }
+        guard case (let database?, _) = try ListingScope.read(&reader) else { return [] }
         // Skip the digest, the source, the function, the user and the credential version.
         for _ in 0..<4 { _ = try reader.readLengthPrefixed() }
         _ = try reader.readVarint()
@@ -189,7 +192,7 @@ struct ScriptProgram {
         if order.trackingMark != nil { flags.insert(.reportsReads) }
         if isBrief { flags.insert(.brief) }
         bytes.append(flags.rawValue)
-        bytes.append(UInt8(order.database.number))
+        scope.append(with: order.database, to: &bytes)
         if hasSource, answerBytesMax != nil {
             appendRoom(to: &bytes)
         } else {

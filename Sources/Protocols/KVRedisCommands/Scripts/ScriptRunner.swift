@@ -56,6 +56,10 @@ final class ScriptRunner: ProgramRunner {
             case .exhausted where keys.mustBeBrief: return ProgramOutcome(askingToRepeat: [])
             case .exhausted(let line), .refused(let line): return ProgramOutcome(refusal: ServiceError(line: line))
             case .interrupted(.undone(let error)): return ProgramOutcome(refusal: error)
+            case .interrupted(.needsScope) where keys.transaction == nil:
+                return ProgramOutcome(askingToRepeat: ListingScope.question)
+            case .interrupted(.needsScope):
+                return ProgramOutcome(refusal: ServiceError(line: "TRYAGAIN the node is still starting"))
             case .interrupted: return Self.failure(RESPError.crossSlot.text)
             }
         } catch {
@@ -66,9 +70,7 @@ final class ScriptRunner: ProgramRunner {
     }
 
     private static func failure(_ line: String) -> ProgramOutcome {
-        var output = ByteBuffer()
-        output.writeError(line)
-        return ProgramOutcome(answer: Array(output.readableBytesView), isCommitted: false)
+        ProgramOutcome(answer: [UInt8](errorLine: line), isCommitted: false)
     }
 
     private func takeTranslator(for user: Principal?) -> Translator {
@@ -96,21 +98,22 @@ final class ScriptRunner: ProgramRunner {
         }
         let translator = takeTranslator(for: program.user)
         let (session, seed) = (translator.session, keys.seed)
-        session.role = program.order.isOfOneSlot ? .cluster : .standalone
+        session.role = program.order.isOfOneSlot || program.scope != .all ? .cluster : .standalone
         defer {
             if seed != nil { session.destination.setPass(nil) }
             idleTranslators.withLock { $0.append(translator) }
         }
-        let view = LeaderKeys(keys, session.service, program.order)
+        let view = LeaderKeys(keys, session.service, program.order, program.scope)
         if let seed { session.destination.setPass(PassInputs(time: view.time, seed: seed)) }
         let limits = program.isBrief || keys.mustBeBrief ? shared.scriptSettings.brief : shared.scriptSettings.full
         let host = ScriptHost(program.order, session, translator.buffers, view, limits)
         host.traces = ScriptTraces()
         let outcome = host.run(scripts.engine, seed: seed ?? nextSeed())
         switch outcome {
-        // In the next three cases the run will be repeated, so its statistics and `ScriptTraces` are dropped.
+        // In the next four cases the run will be repeated, so its statistics and `ScriptTraces` are dropped.
         case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome
         case .exhausted where keys.mustBeBrief: return outcome
+        case .interrupted(.needsScope): return outcome
         case .interrupted(.undone(let error)):
             if let level = ScriptUpgrade.level(askedBy: error) {
                 keys.unlessDiscarded { [shared, eventLoop = loop.eventLoop] in
@@ -159,25 +162,33 @@ struct LeaderKeys: ScriptKeys {
     /// The session against which permissions are checked; nil if the user is unrestricted.
     private let session: ClientSession?
     private let isOfOneSlot: Bool
+    private let scope: ListingScope
     private let featureLevel: UInt8
     let time: UInt64
     private var slot: Slot?
     private(set) var handledBytes = 0
 
-    init(_ keys: any ProgramKeys, _ session: ClientSession, _ order: borrowing ScriptOrder) {
-        (self.keys, time) = (keys, keys.time)
+    init(_ keys: any ProgramKeys, _ session: ClientSession, _ order: borrowing ScriptOrder, _ scope: ListingScope) {
+        (self.keys, time, self.scope) = (keys, keys.time, scope)
         self.session = session.isAdministrator ? nil : session
         isOfOneSlot = order.isOfOneSlot
         featureLevel = session.featureLevel
         slot = isOfOneSlot ? order.words.keys.first.map { Slot(key: $0) } : nil
     }
 
-    mutating func visitKeys(in range: KeyRange, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
-        guard !isOfOneSlot else { throw ScriptInterruption.crossSlot }
+    /// Whether the script came from the cluster listener during an upgrade, which allows it only one slot.
+    private var isConfined: Bool { isOfOneSlot && scope == .all }
+
+    func listedSlots(forScan isScan: Bool) throws(ScriptInterruption) -> SlotSet? {
+        guard !isConfined else { throw .crossSlot }
+        return try scope.slots(forScan: isScan)
+    }
+
+    mutating func visitKeys(in range: KeyRange, slots: SlotSet?, _ body: (_ key: [UInt8], ValueType?) -> Bool) throws {
         var byteCount = 0
         defer { handledBytes += byteCount }
         do {
-            try keys.visitKeys(in: range) { [session] key, type in
+            try keys.visitKeys(in: range, slots: slots) { [session] key, type in
                 guard key.withUnsafeBytes({ session?.mayRead($0) }) != false else { return body(key, nil) }
                 byteCount += key.count
                 return body(key, type)
@@ -187,9 +198,8 @@ struct LeaderKeys: ScriptKeys {
         }
     }
 
-    func countKeys(of database: Database?) throws -> KeyCensus {
-        guard !isOfOneSlot else { throw ScriptInterruption.crossSlot }
-        do { return try keys.countKeys(of: database) } catch { throw error.inScript }
+    func countKeys(of database: Database?, slots: SlotSet?) throws -> KeyCensus {
+        do { return try keys.countKeys(of: database, slots: slots) } catch { throw error.inScript }
     }
 
     mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
@@ -218,12 +228,15 @@ struct LeaderKeys: ScriptKeys {
     private var checksRequests: Bool { session != nil || isOfOneSlot || featureLevel < FeatureLevel.installations }
 
     /// Returns whether the user may make the request, and throws if the script must stop.
-    private mutating func admits(_ request: Request) throws(ScriptInterruption) -> Bool {
+    private mutating func admits(_ request: Request) throws -> Bool {
         slot = slot ?? request.slot
-        if isOfOneSlot, request.slot != slot || request.operation == .across { throw .crossSlot }
+        if isOfOneSlot, request.slot != slot || request.operation == .across {
+            if isConfined { throw ScriptInterruption.crossSlot }
+            throw RESPError.own("ERR Script attempted to access keys that do not hash to the same slot")
+        }
         if session?.mayDo(request) == false { return false }
         guard let level = ScriptUpgrade.level(neededBy: request, at: featureLevel) else { return true }
-        throw .undone(ScriptUpgrade.refusal(needing: level))
+        throw ScriptInterruption.undone(ScriptUpgrade.refusal(needing: level))
     }
 
     /// The parts of a reply that concern the whole script.

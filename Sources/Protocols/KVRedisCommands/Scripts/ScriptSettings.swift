@@ -12,6 +12,8 @@ package struct ScriptSettings: Sendable {
     package var loadedBytesMax = 32 << 20
     /// How long a listener trusts its cached scripts; SCRIPT FLUSH waits this long before it answers.
     package var leaseMilliseconds: Int64 = 100
+    /// Whether a script that raises an error of its own loses its earlier writes and messages, unlike in Redis.
+    package var rollsBackErrors = false
 
     /// The limits for a script that runs on the leader.
     var full: ScriptLimits {

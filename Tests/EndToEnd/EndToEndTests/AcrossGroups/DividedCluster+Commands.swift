@@ -58,7 +58,8 @@ extension DividedCluster {
         let chase = "return redis.call('GET', redis.call('GET', redis.call('GET', KEYS[1])))"
         for _ in 0..<2 { #expect(try eval(chase, "a") == "end") }
         #expect(try eval("redis.call('DEL', 'a', 'c') error('stop')", "a", "c").contains("stop"))
-        try expect("EXISTS a c", "2")
+        try expect("EXISTS a c", "0")
+        try client.run("MSET a c c d")
         let library = "#!lua name=lib\nredis.register_function('chase', function(KEYS) \(chase) end)"
         #expect(try client.ask("FUNCTION", "LOAD", library) == .text("lib"))
         try expect("FCALL chase 1 a; FCALL chase 2 a d", "end; end")

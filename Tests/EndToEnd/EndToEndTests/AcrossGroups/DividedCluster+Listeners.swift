@@ -27,7 +27,10 @@ extension DividedCluster {
                     .replacing("__keyspace@0__:", with: "")
             }.sorted()
         }
-        #expect(try eval("redis.call('PUBLISH', 'news', 'lost') redis.call('DEL', 'a') error()", "a", "d").first == "-")
+        #expect(
+            try eval("redis.call('PUBLISH', 'news', 'kept') redis.call('SET', 'a', 'c') error()", "a", "d").first == "-"
+        )
+        #expect(try next(2) == ["a set", "news kept"])
         let script = "redis.call('PUBLISH', 'news', 'once') return redis.call('LPUSH', redis.call('GET', 'a'), 1)"
         #expect(try eval(script, "d") == "1")
         #expect(try next(2) == ["c lpush", "news once"])

@@ -3,7 +3,7 @@ enum SessionCount: String, CaseIterable {
     case transaction = "EXECs that took effect"
     case watchFailed = "EXECs that failed after WATCH"
     case script = "scripts that took effect"
-    case scriptFailed = "scripts that were rolled back"
+    case scriptFailed = "scripts that raised an error"
     case retry = "retries of session writes that had taken effect"
     case retryAfterWatch = "retries of transactions with WATCH"
     case blockingPop = "elements for blocking pops"

@@ -47,7 +47,7 @@ import Testing
     @Test func `a failing script or NOSCRIPT fails only its own command, and a size limit stops later writes`() throws {
         let redis = try ScriptedRedis()
         let increment = try loadIncrement(redis) + " n"
-        let failing = try redis.load("redis.call('incr', KEYS[1]) error('on purpose')")
+        let failing = try redis.load("redis.call('incr', KEYS[1] .. '-tries') error('on purpose')")
         let large = try redis.load("redis.call('incr', KEYS[1]) return redis.call('srandmember', KEYS[2], '-20000000')")
         let unknown = "EVALSHA " + String(repeating: "0", count: 40)
         try redis.ask(["SADD members m"], at: leader)
@@ -73,6 +73,7 @@ import Testing
             #expect(limited.later.map(\.followsFailure) == [true, true, true], "\(limited)")
             #expect(try redis.ask(["GET n"], at: node)[0].text == "2")
         }
+        #expect(try redis.ask(["INCR n-tries"], at: leader) == [.integer(3)])
     }
 
     /// With the small pages, the value is read in parts.

@@ -109,10 +109,10 @@ import Testing
         #expect(try call("OBJECT ENCODING l") == "$9\r\nquicklist\r\n")
     }
 
-    @Test func `a script on collections takes effect whole or not at all`() throws {
+    @Test func `a script on collections keeps its writes after an error`() throws {
         let push = "redis.call('SET', KEYS[1] .. 'flag', 1) redis.call('RPUSH', KEYS[1], 'a') "
         #expect(try harness.call("EVAL", push + "error('no')", "1", "{k}").hasPrefix("-ERR "))
-        #expect(try call("EXISTS {k} {k}flag") == ":0\r\n")
+        #expect(try call("DEL {k} {k}flag") == ":2\r\n")
         #expect(try harness.call("EVAL", push + "return redis.call('LLEN', KEYS[1])", "1", "{k}") == ":1\r\n")
         #expect(try harness.call("EVAL", "return redis.call('TYPE', KEYS[1])", "1", "{k}") == "+list\r\n")
         #expect(try harness.call("EVAL_RO", "return redis.call('LPOP', KEYS[1])", "1", "{k}").hasPrefix("-ERR Write "))

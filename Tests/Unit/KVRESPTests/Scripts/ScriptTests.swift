@@ -134,7 +134,7 @@ private final class Nobody: ReplySink {
         ("error('boom')", "ERR user_script:1: boom"), ("error({err='WRONG boom'})", "WRONG boom"),
         ("error(5)", "ERR user_script:1: 5"),
         ("return nope", "ERR user_script:1: Script attempted to access nonexistent global variable 'nope'"),
-    ]) func `an error names the script and changes nothing`(_ script: String, _ line: String) throws {
+    ]) func `an error names the script`(_ script: String, _ line: String) throws {
         let harness = try RESPHarness()
         _ = try harness.call("SET", "s", "abc")
         let whole = "redis.call('SET', KEYS[1], 'abc') redis.call('APPEND', KEYS[1], '') " + script

@@ -219,14 +219,19 @@ private final class ExecutorHarness {
         _ = harness.decide(on: trial) { $0.across(.srem, "4{a} m") }
         var listed: [[UInt8]] = []
         for page in 1...7 {
-            try trial.visitKeys(in: KeyRange(start: listed.last.map { $0 + [0] } ?? [], end: nil)) { key, _ in
+            try trial.visitKeys(in: KeyRange(start: listed.last.map { $0 + [0] } ?? [], end: nil), slots: nil) {
+                key,
+                _ in
                 guard listed.count < page * count else { return false }
                 listed.append(key)
                 return true
             }
         }
         #expect(listed == words("1{a} 2{b} 3{b} 5{b} 6{a} 7{a}"))
-        #expect(try trial.countKeys(of: .first).total == 6 && trial.countKeys(of: .system).total == 0)
+        #expect(
+            try trial.countKeys(of: .first, slots: nil).total == 6
+                && trial.countKeys(of: .system, slots: nil).total == 0
+        )
     }
 
     private func transfer(_ batch: inout RequestBatch, if condition: Condition) {

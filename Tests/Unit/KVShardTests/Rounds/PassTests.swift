@@ -208,7 +208,7 @@ extension ProgramKeys {
         }
         let runner = ClosureRunner { keys in
             var listed: [String] = []
-            try? keys.visitKeys(in: KeyRange(start: [], end: nil)) { key, _ in
+            try? keys.visitKeys(in: KeyRange(start: [], end: nil), slots: nil) { key, _ in
                 listed.append(String(decoding: key, as: UTF8.self))
                 return true
             }

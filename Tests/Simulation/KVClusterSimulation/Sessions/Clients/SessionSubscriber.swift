@@ -68,7 +68,8 @@ final class SessionSubscriber {
     private func hasTakenEffect(_ exchange: Exchange, _ step: Int) -> Bool? {
         guard exchange.sessionWrite == nil, var reply = exchange.reply, !reply.isUnknownOutcome else { return nil }
         if case .transaction = exchange.request { reply = reply.element(step) }
-        return reply != .null && reply.errorLine == nil
+        // A script publishes with its last command, after which it may raise this error.
+        return reply != .null && reply.errorLine?.contains(ModelStep.purposefulError) != false
     }
 
     private func violation(_ problem: String, _ exchange: Exchange?) -> SimulationViolation {

@@ -71,6 +71,7 @@ enum ModelStep {
     /// A script that runs the commands and returns their replies, or raises an error after the last command.
     case script([ModelCommand], fails: Bool)
 
+    static let purposefulError = "on purpose"
     static let scriptFailure = RedisReply.error("the script failed")
 
     var commands: [ModelCommand] {

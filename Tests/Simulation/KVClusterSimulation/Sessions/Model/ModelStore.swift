@@ -42,7 +42,8 @@ struct ModelStore {
         switch step {
         case .command(let command): return run(command, seen: seen, &choices)
         case .script(let commands, let fails):
-            let before = entries
+            // The reply of a failed script does not show its random choices.
+            let seen = seen?.errorLine == nil ? seen : nil
             var replies: [RedisReply] = []
             for (index, var command) in commands.enumerated() {
                 if let position = command.arguments.firstIndex(of: ModelCommand.previousReply) {
@@ -52,12 +53,10 @@ struct ModelStore {
                     }
                     command.arguments[position] = text
                 }
-                replies.append(run(command, seen: fails ? .null : seen?.element(index), &choices))
+                replies.append(run(command, seen: seen?.element(index), &choices))
                 if replies.last?.errorLine != nil { break }
             }
-            guard fails || replies.last?.errorLine != nil else { return .array(replies) }
-            entries = before
-            return ModelStep.scriptFailure
+            return fails || replies.last?.errorLine != nil ? ModelStep.scriptFailure : .array(replies)
         }
     }
 

@@ -24,7 +24,7 @@ extension ModelStep {
           at, last = at + #words + 1, runs and redis.call(unpack(words))
           replies[#replies + 1] = last
         end
-        if ARGV[1] == 'fail' then error('on purpose') end
+        if ARGV[1] == 'fail' then error('\(purposefulError)') end
         return replies
         """
 
