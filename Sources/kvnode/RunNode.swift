@@ -224,6 +224,7 @@ private func makeRESPServices(
     node.setProgramRunner(plain.makeScriptRunner(loop))
     // Scripts answer INFO from the latest status, even if this node has no Redis listener.
     plain.followStatus(on: loop)
+    if let cluster = node.clusterService { plain.shareClients(through: cluster, on: loop) }
     var services = [RESPService(name: "resp", address: configuration.resp.listen, server: plain)]
     if let listener = configuration.respCluster.listener {
         settings.role = .cluster
@@ -233,7 +234,7 @@ private func makeRESPServices(
         // Build fresh settings: a copy would share state with the other listeners, so CLIENT PAUSE and busy scripts
         // would also block the sentinel.
         var own = configuration.respSettings(buffers) { clock.wallMilliseconds }
-        own.replies = node.replyBudget
+        (own.replies, own.clientIDs) = (node.replyBudget, settings.clientIDs)
         own.serve(as: SentinelListener.start(configuration.sentinelMasterName, node, dataServer: plain, metrics))
         services.append(RESPService(name: "resp_sentinel", address: listener.listen, server: makeServer(own)))
     }

@@ -135,10 +135,17 @@ extension Node: GroupObserver {
     }
 
     /// Called with an entry's key events after its writes have been answered; each shard's events are in order.
-    package func keysChanged(_ group: GroupReplica, _ events: KeyEvents) {
+    package func keysChanged(_ group: GroupReplica, _ events: KeyEvents, toTrackers: Bool) {
         assert(core.home.isCurrentOrIdle)
-        core.messages.report(events)
+        core.messages.report(events, toTrackers: toTrackers)
         requests.waitServer.wakeWaiters(after: events)
+    }
+
+    package func invalidateCaches(after changes: [WrittenEvents]) { core.messages.invalidate(after: changes) }
+
+    package func invalidateCaches(at nodes: Set<NodeID>) {
+        if nodes.contains(core.settings.node) { core.messages.invalidateAll() }
+        core.messages.invalidateAll(at: nodes)
     }
 
     package var hasLargeWrites: Bool { core.cluster.hasLargeWrites }

@@ -61,17 +61,21 @@ package final class GatheringSink: ReplySink {
     package static let overflow = ServiceError(.tooLarge, "the values are too large together; read fewer at a time")
 
     private let state: Mutex<State>
+    private let writers: Writers?
     private let completion: @Sendable ([Result<OwnedReply, ServiceError>]) -> Void
 
     /// Calls `completion` with `count` replies in tag order; `count` must be positive.
     package init(
         count: Int,
         bytesMax: Int = .max,
+        writers: Writers? = nil,
         _ completion: @escaping @Sendable ([Result<OwnedReply, ServiceError>]) -> Void
     ) {
         state = Mutex(State(replies: Array(repeating: nil, count: count), missing: count, bytesLeft: bytesMax))
-        self.completion = completion
+        (self.writers, self.completion) = (writers, completion)
     }
+
+    package func writers(of tag: UInt64) -> Writers? { writers }
 
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand {
         state.withLock { $0.charges.isEmpty ? .ready : .blocked }

@@ -46,6 +46,11 @@ package final class RESPServer: Sendable {
         shared.makeScriptRunner(eventLoop)
     }
 
+    /// Lets CLIENT commands reach the clients of all nodes; call it for the listener that stands for a single Redis.
+    package func shareClients(through cluster: any ClusterService, on eventLoop: any EventLoop) {
+        shared.shareClients(through: cluster, on: eventLoop)
+    }
+
     /// Creates a runner for Redis commands that arrive over HTTP.
     ///
     /// Each request counts as a client of this listener.
@@ -138,7 +143,7 @@ package final class RESPServer: Sendable {
         }
         for session in shared.sessions {
             session.eventLoop.execute { [shared] in
-                guard session.transport is RESPConnection, session.dismiss(dismissal) else { return }
+                guard session.transport is RESPConnection, session.dismiss() else { return }
                 shared.dismissals.add()
                 session.eventLoop.scheduleTask(in: patience) { [weak session] in session?.closeNow() }
             }

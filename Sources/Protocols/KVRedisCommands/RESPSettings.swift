@@ -30,7 +30,7 @@ package struct RESPSettings: Sendable {
     package var softwareVersion: String
     /// The kind of Redis server that the listener presents; for a sentinel, use `serve(as:)`.
     package var role = ListenerRole.standalone
-    /// The consistency of a connection's reads, unless it has sent READONLY.
+    /// The consistency of a connection's reads, unless it has sent READONLY to the cluster listener.
     package var consistency = Consistency.linearizable
     /// If a pipeline's next commands would wait more often, they are offered to the coordinator; nil if they never are.
     ///
@@ -129,6 +129,8 @@ package struct RESPSettings: Sendable {
     ///
     /// This is a reference, so all listeners that are created from copies of these settings share the same state.
     let oversight = Oversight()
+    /// The source of client ids, which all listeners of a node must share.
+    package var clientIDs = ClientIDs()
 
     package init(node: NodeID, softwareVersion: String, now: @escaping @Sendable () -> UInt64) {
         self.node = node

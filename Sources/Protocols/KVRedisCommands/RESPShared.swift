@@ -49,7 +49,6 @@ package final class RESPShared: Sendable {
 
     private struct State {
         var members: [UInt64: Member] = [:]
-        var lastID: UInt64 = 0
         var loops: [ObjectIdentifier: LoopContext] = [:]
         var isStopping = false
         var whenEmpty: [@Sendable () -> Void] = []
@@ -142,6 +141,8 @@ package final class RESPShared: Sendable {
     let dataLimitRefusals: Counter
     let functions = Mutex(KnownCatalog())
     let packing = PackingLimits()
+    /// The way to the same listener of the other nodes; nil if CLIENT commands concern only this node.
+    let sharedClients = Mutex<(any ClusterService)?>(nil)
     private let registry = Registry()
 
     package init(
@@ -285,12 +286,12 @@ package final class RESPShared: Sendable {
     private func register(remoteAddress: String, localAddress: String) -> ClientInfo? {
         let info = registry.state.withLock { state -> ClientInfo? in
             guard !state.isStopping, state.members.count < connectionsMax.load(ordering: .relaxed) else { return nil }
-            state.lastID += 1
+            let now = settings.now()
             let info = ClientInfo(
-                id: state.lastID,
+                id: settings.clientIDs.next(at: settings.node, now: now),
                 remoteAddress: remoteAddress,
                 localAddress: localAddress,
-                connectedAt: settings.now(),
+                connectedAt: now,
                 commandCount: table.commands.count
             )
             state.members[info.id] = Member(info: info)
@@ -351,6 +352,9 @@ package final class RESPShared: Sendable {
     @discardableResult
     func note(_ status: NodeStatus) -> ClusterMap {
         let (map, now) = (ClusterMap(status), settings.now())
+        settings.clientIDs.follow(
+            members: [settings.node] + status.peers.compactMap { UInt64($0.id).map { NodeID($0) } }
+        )
         registry.state.withLock { state in
             for node in map.nodes { state.addresses[node.id] = node.address }
             (state.status, state.map) = (status, map)

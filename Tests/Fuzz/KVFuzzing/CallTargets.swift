@@ -9,6 +9,7 @@ import KVService
 @testable import KVAdminHTTP
 @testable import KVNodeCore
 @testable import KVOperations
+@testable import KVRedisCommands
 @testable import KVRouting
 
 /// The payloads of calls between nodes.
@@ -39,6 +40,8 @@ enum CallTargets {
         roundTrip(payload, AnswerNotice.init(decoding:), \.encoded)
         roundTrip(payload, SentinelNotice.init(decoding:), \.encoded)
         roundTrip(payload, WaitOrder.init(decoding:), \.encoded)
+        roundTrip(payload, ClientOrder.init(decoding:), \.encoded)
+        roundTrip(payload, { try ClientAnswer.decode($0, from: NodeID(1)) }, \.encoded)
         roundTrip(payload, WaitAnswer.init(decoding:), \.encoded)
         roundTrip(payload, HistoryReport.init(decoding:), \.encoded)
         roundTrip(payload, ChangeRead.init(decoding:), \.encoded)
@@ -76,7 +79,8 @@ enum CallTargets {
             AnswerNotice(renewed: [256, .min], released: [512]).encoded,
             SentinelNotice(availability: .ready, master: NodeID(300), hasClients: true).encoded,
             messageSeed(), [7, 3, 7, 10, 20, 100, 5],
-        ] + recoverySeeds() + placementSeeds() + waitSeeds() + standbySeeds() + ChangeFeedTargets.callSeeds()
+        ] + recoverySeeds() + placementSeeds() + waitSeeds() + clientSeeds() + standbySeeds()
+            + ChangeFeedTargets.callSeeds()
     }
 
     private static func recoverySeeds() -> [[UInt8]] {
@@ -164,11 +168,20 @@ enum CallTargets {
         Array("__key*".utf8).withUnsafeBytes { name in
             let records: [MessageRecord] = [
                 .restart, .interest(Subscription(.pattern, Array(name)), count: 2), .interest(.changes, count: 1),
-                .message(.channel, channel: name, payload: name), .changed(name), .allChanged,
+                .message(.channel, channel: name, payload: name), .changed(name), .allChanged, .written(name, by: 300),
             ]
             for record in records { record.append(to: &bytes) }
         }
         return bytes + [5, 1, 0xff, 0x1f]
+    }
+
+    private static func clientSeeds() -> [[UInt8]] {
+        let choice = ClientChoice(ids: [1, 300], kind: .pubsub, address: "a:1", user: "app", ageSecondsMin: 5)
+        let orders: [ClientOrder] = [
+            .kill(choice), .unblock(choice, isError: true), .pause(.write, milliseconds: 9),
+            .invalidate(choice, [.all, .keys([[1], []])]),
+        ]
+        return orders.map(\.encoded) + [ClientAnswer(count: 1, lines: "id=1").encoded]
     }
 
     private static func waitSeeds() -> [[UInt8]] {
@@ -176,13 +189,15 @@ enum CallTargets {
         batch.collection(.llen, [[1]], tag: 0)
         batch.collection(.rpoplpush, [[1], [2]], tag: 0)
         batch.makeLastSpanSlots()
+        let writer = Writer(node: NodeID(1), client: 300)
         let order = WaitOrder(
             group: GroupID(1),
             claim: ClaimStamp(client: 2, sequence: 300),
             since: 4,
             holdMilliseconds: 500,
             flags: .isFirst,
-            sources: [BlockingRequest.Source(key: [1], batch)]
+            sources: [BlockingRequest.Source(key: [1], batch)],
+            writers: Writers(sole: writer, byKey: [[1]: writer], waitingNodes: [NodeID(2)])
         )
         let answers: [WaitAnswer] = [
             .signal, .reply(.success(OwnedReply(.result, value: [1]))), .reply(.failure(.wrongType)),

@@ -1,6 +1,8 @@
 package enum PeerProtocol {
     /// The versions of the messages between nodes; see docs/formats/peer-frame.md.
     package static let supported: ClosedRange<UInt32> = 1...2
+    /// The version from which forwarded writes and waits may name their `Writers`.
+    package static let writers: UInt32 = 2
     /// The highest feature level that this version supports.
     package static let featureLevel: UInt32 = 14
     /// The feature level that a cluster enables automatically.

@@ -3,8 +3,9 @@ package import KVRequests
 
 // The format of `ProxiedRequests.payload` and `ProxiedReplies.payload`. docs/formats/proxy.md
 //
-//   requests   repeated: u8 flags [· u32 connection] · varint length · request (docs/formats/request.md)
+//   requests   repeated: u8 flags [· u32 connection] [· writers] · varint length · request (docs/formats/request.md)
 //              flags: bits 0…1 consistency · bit 2 joins the previous request · bit 3 has a connection
+//              · bit 4 has writers
 //   replies    those of ReplyFormat
 //
 // A reply's tag is the index of its request in the batch, from 0. A reply with `positionTag` answers no request. It gives
@@ -28,21 +29,25 @@ package enum ProxyFormat {
     static let consistencyMask: UInt8 = 3
     static let joinsPrevious: UInt8 = 4
     static let hasConnection: UInt8 = 8
-    static let knownRequestFlags: UInt8 = 15
+    static let hasWriters: UInt8 = 16
+    static let knownRequestFlags: UInt8 = 31
 
     /// Appends an item of a batch to a payload of requests.
     ///
     /// A `connection` also holds for the following requests, and 0 means none. The receiver must support
-    /// `FeatureLevel.orderedWrites`.
+    /// `FeatureLevel.orderedWrites`, and for `writers` the version `PeerProtocol.writers`.
     package static func append(
         _ item: RequestBatch.Item,
         of batch: borrowing RequestBatch,
         connection: UInt32? = nil,
+        writers: Writers? = nil,
         to payload: inout [UInt8]
     ) {
-        let flags = item.consistency.rawValue | (item.joinsPrevious ? joinsPrevious : 0)
+        let flags =
+            item.consistency.rawValue | (item.joinsPrevious ? joinsPrevious : 0) | (writers == nil ? 0 : hasWriters)
         payload.append(connection == nil ? flags : flags | hasConnection)
         if let connection { payload.append(littleEndian: connection) }
+        writers?.append(to: &payload)
         let range = Int(item.offset)..<Int(item.offset) + Int(item.length)
         batch.bytes.withUnsafeBytes { payload.append(lengthPrefixed: UnsafeRawBufferPointer(rebasing: $0[range])) }
     }
@@ -65,6 +70,7 @@ package enum ProxyFormat {
                 tag > 0 || flags & joinsPrevious == 0
             else { throw .invalid(offset: start, what: "request flags \(flags)") }
             if flags & hasConnection != 0 { connections.note(try reader.readLittleEndian(), from: tag) }
+            if flags & hasWriters != 0 { connections.note(try Writers(&reader), of: tag) }
             let request = try reader.readLengthPrefixed()
             try batch.append(
                 encoded: request,

@@ -199,7 +199,13 @@ package protocol GroupObserver: AnyObject {
     /// The kinds of key events that leaders must record.
     var eventDemand: EventDemand { get }
     /// Called after the leader has applied an entry that produced these events, and has answered the entry's requests.
-    func keysChanged(_ group: GroupReplica, _ events: KeyEvents)
+    ///
+    /// `toTrackers` is false if the events have been passed to `invalidateCaches`.
+    func keysChanged(_ group: GroupReplica, _ events: KeyEvents, toTrackers: Bool)
+    /// Called before the requests of an entry are answered, if tracking clients have sent some of them.
+    func invalidateCaches(after changes: [WrittenEvents])
+    /// Called instead if the entry's changes cannot be listed in time; the clients of these nodes must forget all keys.
+    func invalidateCaches(at nodes: Set<NodeID>)
     /// Called when a leader or follower has applied entries or a snapshot, so that its `histories` may have changed.
     ///
     /// The call is made about once per turn, and only while `GroupHost.reportsHistory` is set.

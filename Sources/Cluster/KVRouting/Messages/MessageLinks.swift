@@ -72,7 +72,7 @@ package final class MessageLinks: @unchecked Sendable {
         let mayLackNotifications = (relay ?? self.relay(to: node)) != nil && hub.keyspaceFlags.publishes && leadsKeys()
         disconnect(node)
         let hasMissed = mayLackNotifications || publishedBeforeBreak[node, default: 0] != hub.statistics.published
-        let outlet = hub.attach(isPeer: true, hasMissed: hasMissed) { [weak self] in
+        let outlet = hub.attach(isPeer: true, node: node, hasMissed: hasMissed) { [weak self] in
             guard let self else { return }
             if home.isCurrent { becomeDue() } else { home.execute { self.becomeDue() } }
         }

@@ -389,6 +389,8 @@ package final class Router: @unchecked Sendable {
         assert(core.home.isCurrentOrIdle)
         let filled = proxies.takeFilled(core.leaders.leader(of:)) {
             core.cluster.connected[$0]?.featureLevel ?? 0 >= FeatureLevel.orderedWrites
+        } takesWriters: {
+            core.messages.wantsKeyEvents && core.understandsWriters($0)
         }
         for (node, requests) in filled { core.outbox.add(.requests(requests), to: node) }
     }

@@ -57,11 +57,20 @@ final class Finisher {
         for share in result.shares {
             if share.writes != nil { answers.unfinished.insert(share.shard) }
             // If the shard does not answer in time, the jobs succeed anyway: its keys stay locked until it has the writes.
-            finish(round.id, share.writes, in: share.shard) {
-                if answers.unfinished.remove(share.shard) != nil { answers.sendReady() }
+            let writers = result.writers[share.shard].map(withoutStandby)
+            finish(round.id, share.writes, in: share.shard, writers: writers) { [core] in
+                core.afterInvalidations(for: writers) {
+                    if answers.unfinished.remove(share.shard) != nil { answers.sendReady() }
+                }
             }
         }
         answers.sendReady()
+    }
+
+    /// A round's jobs are answered together, and the main site's clients must not wait for the standby.
+    private func withoutStandby(_ writers: Writers) -> Writers {
+        let nodes = writers.waitingNodes.filter(core.cluster.mayDepend)
+        return Writers(sole: writers.sole, byKey: writers.byKey, waitingNodes: nodes)
     }
 
     /// Unlocks the shards of a round that cannot commit any more.
@@ -72,9 +81,15 @@ final class Finisher {
         }
     }
 
-    private func finish(_ round: RoundID, _ writes: WriteSet?, in shard: ShardID, then next: @escaping () -> Void) {
+    private func finish(
+        _ round: RoundID,
+        _ writes: WriteSet?,
+        in shard: ShardID,
+        writers: Writers? = nil,
+        then next: @escaping () -> Void
+    ) {
         let deadline = core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds / 5 * 3
-        calls.send(RoundCommand(round, .finish(writes)), to: shard, repeatingUntil: deadline) {
+        calls.send(RoundCommand(round, .finish(writes)), to: shard, writers: writers, repeatingUntil: deadline) {
             [log = core.log, turnEnd = core.turnEnd] answer in
             if case .failure(let error) = answer { log.noteFailed(round, in: shard, error) }
             next()

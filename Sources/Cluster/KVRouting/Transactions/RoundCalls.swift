@@ -14,6 +14,7 @@ package final class RoundCalls: @unchecked Sendable {
     private struct Call {
         let batch: RequestBatch
         let shard: ShardID
+        let writers: Writers?
         /// When to stop repeating the step, in monotonic nanoseconds; nil if it must be sent only once.
         let deadline: UInt64?
         let completion: (Answer) -> Void
@@ -45,13 +46,20 @@ package final class RoundCalls: @unchecked Sendable {
     func send(
         _ command: RoundCommand,
         to shard: ShardID,
+        writers: Writers? = nil,
         repeatingUntil deadline: UInt64?,
         _ completion: @escaping (Answer) -> Void
     ) -> UInt64 {
         assert(core.home.isCurrentOrIdle)
         let slot = Slot(rawValue: UInt16(core.cluster.shardMap.slots(of: shard).lowerBound))
         lastID += 1
-        open[lastID] = Call(batch: command.batch(in: slot), shard: shard, deadline: deadline, completion: completion)
+        open[lastID] = Call(
+            batch: command.batch(in: slot),
+            shard: shard,
+            writers: writers,
+            deadline: deadline,
+            completion: completion
+        )
         attempt(lastID)
         return lastID
     }
@@ -89,7 +97,7 @@ package final class RoundCalls: @unchecked Sendable {
         guard var call = open[id] else { return }
         (call.attempts, call.leader) = (call.attempts + 1, leader(of: call.shard))
         open[id] = call
-        let sink = CallbackSink { [weak self, attempt = call.attempts] reply in
+        let sink = CallbackSink(writers: call.writers) { [weak self, attempt = call.attempts] reply in
             self?.receive((id, attempt, reply.owned))
         }
         // Use the standard request timeout, because the requests in one log entry or peer message share a single

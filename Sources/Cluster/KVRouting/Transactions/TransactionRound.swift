@@ -160,8 +160,9 @@ final class TransactionRound: @unchecked Sendable {
     private func runPass() {
         passCount += 1
         let requests = jobs.map { ($0.request, $0.seed) }
+        let writers = jobs.contains { $0.origin.writers != nil } ? jobs.map(\.origin.writers) : []
         onWorker { [work, clock = host.clock, runner = host.programRunner] in
-            work.runPass(requests, runner) { clock.monotonicNanoseconds }
+            work.runPass(requests, writers: writers, runner) { clock.monotonicNanoseconds }
         } then: { [self] in
             judge($0)
         }

@@ -218,6 +218,11 @@ final class BlockedClient: @unchecked Sendable {
         )
         if !hasWaited { order.flags.insert(.isFirst) }
         if request.endsWithProbeError { order.flags.insert(.endsWithProbeError) }
+        if let writers = request.writers,
+            waits.core.leaders.reachableLeader(of: part.group).map(waits.core.understandsWriters) == true
+        {
+            order.writers = writers
+        }
         atRisk = flags.contains(.signals) ? [] : part.sources.filter(\.consumes)
         return (.wait, order.encoded, hold * 1_000_000 + 2 * waits.core.settings.group.requestTimeoutNanoseconds)
     }

@@ -28,6 +28,8 @@ package struct WaitOrder: Sendable, Equatable {
         ///
         /// It goes to the back of each wait queue, whatever the timestamp in `since` says.
         static let isFirst = Flags(rawValue: 8)
+        /// Only on the wire: the order's `writers` precede its sources.
+        fileprivate static let hasWriters = Flags(rawValue: 128)
         static let known: Flags = [.signals, .endsWithProbeError, .isRenewed, .isFirst]
     }
 
@@ -41,6 +43,7 @@ package struct WaitOrder: Sendable, Equatable {
     var holdMilliseconds: UInt64
     var flags: Flags
     var sources: [BlockingRequest.Source]
+    var writers: Writers?
 
     var id: WaiterID { WaiterID(client: claim.client, group: group) }
 }
@@ -61,11 +64,12 @@ enum WaitAnswer: Sendable, Equatable {
 
 extension WaitOrder {
     var encoded: [UInt8] {
-        var bytes = [flags.rawValue]
+        var bytes = [flags.union(writers == nil ? [] : .hasWriters).rawValue]
         bytes.append(varint: UInt64(group.rawValue))
         claim.append(to: &bytes)
         bytes.append(varint: since)
         bytes.append(varint: holdMilliseconds)
+        writers?.append(to: &bytes)
         for source in sources {
             bytes.append(lengthPrefixed: source.key)
             bytes.append(lengthPrefixed: source.probe)
@@ -77,7 +81,8 @@ extension WaitOrder {
     package init(decoding payload: [UInt8]) throws(DecodingError) { self = try ByteReader.decode(payload, Self.read) }
 
     private static func read(_ reader: inout ByteReader) throws(DecodingError) -> WaitOrder {
-        let flags = Flags(rawValue: try reader.readByte())
+        var flags = Flags(rawValue: try reader.readByte())
+        let hasWriters = flags.remove(.hasWriters) != nil
         var order = WaitOrder(
             group: GroupID(try reader.readVarint(as: UInt32.self)),
             claim: try ClaimStamp(&reader),
@@ -86,6 +91,7 @@ extension WaitOrder {
             flags: flags,
             sources: []
         )
+        if hasWriters { order.writers = try Writers(&reader) }
         while !reader.isAtEnd, order.sources.count < BlockingRequest.sourcesMax {
             let (key, probe, take) = (
                 try reader.readLengthPrefixed(), try reader.readLengthPrefixed(), try reader.readLengthPrefixed()

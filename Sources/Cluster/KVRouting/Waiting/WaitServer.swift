@@ -23,7 +23,8 @@ package final class WaitServer: @unchecked Sendable {
 
     private var waitQueues = WaitQueues()
     /// The unanswered `WaitOrder`s, each with its timeout timer.
-    private var openOrders: [WaitQueues.Ticket: (reply: CallCompletion, timer: any ScheduledJob)] = [:]
+    private var openOrders: [WaitQueues.Ticket: (reply: CallCompletion, timer: any ScheduledJob, writers: Writers?)] =
+        [:]
     /// New waiters are not served before this moment, in monotonic nanoseconds.
     private var gatheredAt: UInt64 = 0
     /// The waiters that arrived before `gatheredAt`, each with its keys.
@@ -48,7 +49,7 @@ package final class WaitServer: @unchecked Sendable {
         let timer = core.home.schedule(afterNanoseconds: order.holdMilliseconds * 1_000_000) { [weak self] in
             self?.changeWaits { $0.end(ticket, with: .nothing, isTimeUp: true) }
         }
-        openOrders[ticket] = (reply, timer)
+        openOrders[ticket] = (reply, timer, order.writers)
         carryOutWaits()
     }
 
@@ -153,7 +154,8 @@ package final class WaitServer: @unchecked Sendable {
         case .answer(let ticket, let answer):
             guard let open = openOrders.removeValue(forKey: ticket) else { return }
             open.timer.cancel()
-            open.reply(answer.map(\.encoded))
+            guard open.writers != nil else { return open.reply(answer.map(\.encoded)) }
+            core.afterInvalidations(for: open.writers) { open.reply(answer.map(\.encoded)) }
         case .keepPlace(let ticket):
             _ = core.home.schedule(afterNanoseconds: WaitQueues.placeNanoseconds) { [weak self] in
                 self?.changeWaits { $0.end(ticket, with: .nothing) }
@@ -190,7 +192,7 @@ package final class WaitServer: @unchecked Sendable {
             batch.claimLast(claim)
             if core.cluster.spansGroups(take: request), core.cluster.hasCoordinator { batch.coordinateLast() }
         }
-        let sink = GatheringSink(count: 1) { [self] results in
+        let sink = GatheringSink(count: 1, writers: openOrders[ticket]?.writers) { [self] results in
             core.home.perform { [self] in changeWaits { $0.taken(ticket, results[0]) } }
         }
         router.submit(batch, to: sink)

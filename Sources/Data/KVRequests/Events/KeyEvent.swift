@@ -73,6 +73,9 @@ package struct KeyEvents: Sendable, Equatable {
 
     package mutating func append(_ other: KeyEvents) { bytes += other.bytes }
 
+    /// Appends the events in a range of `other.bytes`, which must begin and end between two events.
+    package mutating func append(_ other: KeyEvents, bytes range: Range<Int>) { bytes += other.bytes[range] }
+
     /// Discards the newest events by truncating `bytes` to an earlier length.
     package mutating func rollBack(toByteCount count: Int) { bytes.removeLast(bytes.count - count) }
 

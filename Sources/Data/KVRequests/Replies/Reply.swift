@@ -120,6 +120,9 @@ package protocol ReplySink: AnyObject, Sendable {
     /// The home scheduler asks before it proposes or forwards a write. Of joined writes, it asks only about the first.
     func stop(write tag: UInt64) -> ServiceError?
 
+    /// The tracking clients behind a write; nil if there are none.
+    func writers(of tag: UInt64) -> Writers?
+
     /// A number, not 0, for the pipeline of a read; nil if the read may overtake those that wait for a lock.
     ///
     /// It only saves repeated reads. If two pipelines get the same number, one may wait for the other needlessly.
@@ -146,6 +149,7 @@ extension ReplySink {
     package func connection(of tag: UInt64) -> UInt32? { nil }
     package var mayStopWrites: Bool { false }
     package func stop(write tag: UInt64) -> ServiceError? { nil }
+    package func writers(of tag: UInt64) -> Writers? { nil }
     package func pipelineNumber(of tag: UInt64) -> UInt32? { nil }
     package func interest(in tag: UInt64) -> ReadInterest? { nil }
     package func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { .ready }

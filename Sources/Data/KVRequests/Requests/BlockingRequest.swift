@@ -36,6 +36,8 @@ package struct BlockingRequest: Sendable, Equatable {
     ///
     /// If this is false, the key is treated as empty and the command keeps waiting.
     package var endsWithProbeError = false
+    /// Set if the client tracks keys.
+    package var writers: Writers?
 
     package init(claim: ClaimStamp, sources: [Source], timeoutMilliseconds: UInt64?) {
         (self.claim, self.sources, self.timeoutMilliseconds) = (claim, sources, timeoutMilliseconds)

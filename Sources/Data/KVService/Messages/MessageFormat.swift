@@ -14,6 +14,8 @@ package enum MessageRecord {
     case interest(Subscription, count: Int)
     /// The name of a key that has changed.
     case changed(UnsafeRawBufferPointer)
+    /// Like `changed`, for the node of the client that has written the key.
+    case written(UnsafeRawBufferPointer, by: UInt64)
     /// Any key may have changed.
     case allChanged
     case setting(KeyspaceSetting)
@@ -24,7 +26,7 @@ package enum MessageRecord {
 
     private enum Tag: UInt8 {
         case message = 1
-        case interest, changed, allChanged, setting, restart
+        case interest, changed, allChanged, setting, restart, written
     }
 
     package func append(to bytes: inout [UInt8]) {
@@ -41,6 +43,10 @@ package enum MessageRecord {
         case .changed(let key):
             bytes.append(Tag.changed.rawValue)
             bytes.append(lengthPrefixed: key)
+        case .written(let key, let client):
+            bytes.append(Tag.written.rawValue)
+            bytes.append(lengthPrefixed: key)
+            bytes.append(varint: client)
         case .allChanged: bytes.append(Tag.allChanged.rawValue)
         case .setting(let setting):
             bytes.append(Tag.setting.rawValue)
@@ -78,6 +84,7 @@ package enum MessageRecord {
             }
             self = .interest(Subscription(kind, Array(name)), count: Int(count))
         case .changed: self = .changed(try reader.readLengthPrefixed())
+        case .written: self = .written(try reader.readLengthPrefixed(), by: try reader.readVarint())
         case .allChanged: self = .allChanged
         case .setting:
             let stamp = try reader.readVarint()

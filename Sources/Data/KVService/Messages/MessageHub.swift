@@ -47,11 +47,12 @@ package final class MessageHub: Sendable {
     /// starts with a `restart` record.
     package func attach(
         isPeer: Bool,
+        node: NodeID? = nil,
         scope: MessageScope = .cluster,
         hasMissed: Bool = false,
         wake: @escaping @Sendable () -> Void
     ) -> MessageOutlet {
-        let outlet = MessageOutlet(isPeer: isPeer, scope: scope, wake: wake)
+        let outlet = MessageOutlet(isPeer: isPeer, node: node, scope: scope, wake: wake)
         change { $0.attach(outlet, hasMissed: hasMissed) }
         return outlet
     }
@@ -87,6 +88,15 @@ package final class MessageHub: Sendable {
 
     /// Calls `completion` once all records that are currently queued for any awaited outlet have been handled or dropped.
     package func whenSettled(_ completion: @escaping @Sendable () -> Void) { change { $0.whenSettled(completion) } }
+
+    /// Like `whenSettled`, but waits only for these peers.
+    package func whenSettled(at nodes: ArraySlice<NodeID>, _ completion: @escaping @Sendable () -> Void) {
+        for index in nodes.indices {
+            let next: @Sendable () -> Void = { [self] in whenSettled(at: nodes[(index + 1)...], completion) }
+            if router.withLock({ $0.whenSettled(at: nodes[index], next) }) { return }
+        }
+        completion()
+    }
 
     /// Applies a peer's batch, up to its first malformed record.
     package func receive(_ bytes: UnsafeRawBufferPointer, from peer: MessageOutlet) throws(DecodingError) {
@@ -195,9 +205,17 @@ package final class MessageHub: Sendable {
     /// Publishes a log entry's keyspace events to subscribers.
     ///
     /// A leader on this node calls this method after it has applied the entry.
-    package func report(_ events: KeyEvents) {
-        if wantsKeyEvents { change { $0.report(events) } }
+    package func report(_ events: KeyEvents, toTrackers: Bool = true) {
+        if wantsKeyEvents { change { $0.report(events, toTrackers: toTrackers) } }
     }
+
+    /// Passes a log entry's events to the CLIENT TRACKING clients alone.
+    package func invalidate(after changes: [WrittenEvents]) {
+        change { router in for (events, writers) in changes { router.invalidate(after: events, of: writers) } }
+    }
+
+    /// Invalidates the caches of these peers' CLIENT TRACKING clients.
+    package func invalidateAll(at peers: Set<NodeID>) { change { $0.invalidateAll(at: peers) } }
 
     /// Invalidates the caches of this node's CLIENT TRACKING clients, because key changes may have been missed.
     package func invalidateAll() { change { $0.invalidateAll() } }

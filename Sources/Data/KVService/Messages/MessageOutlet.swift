@@ -1,3 +1,5 @@
+import KVBase
+
 /// A queue of records for one destination that has subscribers, which is either a peer or an event loop of this node.
 ///
 /// A *position* is a byte offset, counted from the first byte that was ever queued.
@@ -13,6 +15,8 @@ package final class MessageOutlet: @unchecked Sendable {
     let isPeer: Bool
     /// The nodes whose keyspace events the outlet gets; other messages come from all nodes.
     let scope: MessageScope
+    /// The peer's id, by which the changes of its own clients find it.
+    let node: NodeID?
     /// Whether publishers and new subscribers wait for this outlet; if not, a backlog is dropped at the queue's limit.
     var isAwaited = true
     /// Notifies the outlet's owner that batches are ready to be taken.
@@ -29,13 +33,16 @@ package final class MessageOutlet: @unchecked Sendable {
     private(set) var written: UInt64 = 0
     /// The position up to which all records were either handled or dropped.
     private(set) var settled: UInt64 = 0
+    /// The answers to writes that wait until this peer has handled a position, in ascending order.
+    private var answers: [(position: UInt64, send: @Sendable () -> Void)] = []
     private var batches: [Batch] = []
     /// Whether the owner has been woken and is still draining the queue; cleared when the owner finds the queue empty.
     private var isAwake = false
 
-    init(isPeer: Bool, scope: MessageScope, wake: @escaping @Sendable () -> Void) {
+    init(isPeer: Bool, node: NodeID?, scope: MessageScope, wake: @escaping @Sendable () -> Void) {
         self.isPeer = isPeer
         self.scope = scope
+        self.node = node
         self.wake = wake
     }
 
@@ -61,6 +68,15 @@ package final class MessageOutlet: @unchecked Sendable {
     }
 
     func settle(through position: UInt64) { settled = max(settled, position) }
+
+    func hold(_ answer: @escaping @Sendable () -> Void) { answers.append((written, answer)) }
+
+    /// Removes and returns the answers that need not wait any longer.
+    func takeAnswers() -> [@Sendable () -> Void] {
+        let ready = answers.prefix { $0.position <= settled }.map(\.send)
+        answers.removeFirst(ready.count)
+        return ready
+    }
 
     func dropQueue() {
         batches = []

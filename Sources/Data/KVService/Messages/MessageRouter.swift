@@ -57,6 +57,7 @@ struct MessageRouter {
         outlets.removeAll { $0 === outlet }
         forgetInterest(of: outlet)
         outlet.dropQueue()
+        effects += outlet.takeAnswers()
         releaseWaiters()
         invalidateAll()
     }
@@ -65,6 +66,7 @@ struct MessageRouter {
     mutating func restart(_ outlet: MessageOutlet) {
         statistics.restarts += 1
         outlet.dropQueue()
+        effects += outlet.takeAnswers()
         releaseWaiters()
         append(.restart, to: outlet)
         guard outlet.isPeer else { return append(.allChanged, to: outlet) }
@@ -83,6 +85,7 @@ struct MessageRouter {
 
     mutating func settle(_ outlet: MessageOutlet, through position: UInt64) {
         outlet.settle(through: position)
+        effects += outlet.takeAnswers()
         if let known = outlet.trackingKnownAt, outlet.settled >= known {
             // The peer has only just learned that this node's clients track keys. It may not have reported earlier
             // changes, so invalidate all tracked keys.
@@ -98,6 +101,13 @@ struct MessageRouter {
         }
         guard !positions.isEmpty else { return effects.append(completion) }
         waiters.append(Waiter(positions: positions, completion: completion))
+    }
+
+    /// Returns false, and drops `completion`, if nothing is on its way to the peer.
+    func whenSettled(at node: NodeID, _ completion: @escaping @Sendable () -> Void) -> Bool {
+        guard let peer = outlets.first(where: { $0.node == node }), peer.unsettledBytes > 0 else { return false }
+        peer.hold(completion)
+        return true
     }
 
     mutating func set(_ outlet: MessageOutlet, isAwaited: Bool) {
@@ -220,24 +230,42 @@ struct MessageRouter {
         return route
     }
 
-    mutating func report(_ events: KeyEvents) {
+    mutating func report(_ events: KeyEvents, toTrackers: Bool) {
+        if toTrackers { invalidate(after: events, of: nil) }
+        guard notifies else { return }
+        events.visit { event, key in
+            guard event != .flush, Database(of: key) != .system else { return }
+            KeyspaceChannel.notifications(of: event, key, setting.flags) { channel, message in
+                channel.withUnsafeBytes { name in message.withUnsafeBytes { _ = publish($0, on: name, .channel) } }
+            }
+        }
+    }
+
+    mutating func invalidate(after events: KeyEvents, of writers: Writers?) {
         let trackers = index[.changes].map(\.member)
+        guard !trackers.isEmpty else { return }
         events.visit { event, key in
             if event == .flush {
                 for outlet in trackers { send(.allChanged, to: outlet) }
                 return
             }
-            guard Database(of: key) != .system else { return }
-            // CLIENT TRACKING does not need the `.new` event, because another event for the same key always follows it.
-            if event != .new {
-                let name = UnsafeRawBufferPointer(rebasing: Database.name(of: key))
-                for outlet in trackers { send(.changed(name), to: outlet) }
-            }
-            guard notifies else { return }
-            KeyspaceChannel.notifications(of: event, key, setting.flags) { channel, message in
-                channel.withUnsafeBytes { name in message.withUnsafeBytes { _ = publish($0, on: name, .channel) } }
+            // Another event for the same key always follows `.new`.
+            guard event != .new, Database(of: key) != .system else { return }
+            let name = UnsafeRawBufferPointer(rebasing: Database.name(of: key))
+            let writer = writers?.writer(of: event, key)
+            for outlet in trackers {
+                // Only the writer's own node needs its name, and a node of an older release has no such writer.
+                if let writer, !outlet.isPeer || outlet.node == writer.node {
+                    send(.written(name, by: writer.client), to: outlet)
+                } else {
+                    send(.changed(name), to: outlet)
+                }
             }
         }
+    }
+
+    mutating func invalidateAll(at peers: Set<NodeID>) {
+        for outlet in outlets where outlet.node.map(peers.contains) == true { send(.allChanged, to: outlet) }
     }
 
     mutating func invalidateAll() { tellLocalTrackers(.allChanged) }
@@ -257,7 +285,7 @@ struct MessageRouter {
         case .message(let kind, let channel, let payload):
             publish(payload, on: channel, kind, isFromPeer: true)
         case .interest(let subscription, let count): set(count, of: peer, for: subscription)
-        case .changed, .allChanged: tellLocalTrackers(record)
+        case .changed, .written, .allChanged: tellLocalTrackers(record)
         case .setting(let new): adopt(new)
         case .restart:
             forgetInterest(of: peer)

@@ -255,6 +255,32 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
         openings.removeValue(forKey: ordinal)
     }
 
+    /// The size of the events of the entry applied last.
+    package var eventByteCount: Int { touched.reduce(0) { $0 + $1.entry.events.bytes.count } }
+
+    /// Copies the events of the entry applied last, and asks for the writers of each command by its position.
+    ///
+    /// The position is nil for the changes that the leader executor has computed.
+    package func events(withWriters writers: (Int?) -> Writers?) -> [WrittenEvents] {
+        var all: [WrittenEvents] = []
+        for machine in touched {
+            func add(_ bytes: Range<Int>, of position: Int?) {
+                guard !bytes.isEmpty else { return }
+                let named = writers(position)
+                if all.isEmpty || all[all.count - 1].writers !== named { all.append((KeyEvents(), named)) }
+                all[all.count - 1].events.append(machine.entry.events, bytes: bytes)
+            }
+            var end = 0
+            for source in machine.entry.eventSources {
+                add(end..<source.bytes.lowerBound, of: nil)
+                add(source.bytes, of: Int(source.ordinal))
+                end = source.bytes.upperBound
+            }
+            add(end..<machine.entry.events.bytes.count, of: nil)
+        }
+        return all
+    }
+
     /// Takes the events of the entry applied last.
     package func takeEvents() -> KeyEvents {
         var all = KeyEvents()

@@ -22,6 +22,7 @@ struct PreparedEntry: Sendable {
     let arena: [UInt8]
     let replies: [StagedReply]
     let faults: [ServiceError]
+    let eventSources: [EventSource]
     let openings: [LoggedOpening]?
     let lock: ShardLock?
     let etcdNews: EtcdNews?

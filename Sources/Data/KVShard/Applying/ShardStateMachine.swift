@@ -142,7 +142,7 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         if entry.known.count >= Self.announcedReadsMin, !isOnWorker {
             store.announceReads(TabletRows.userPrefix, entry.known.positions.map { entry.known.key(at: $0) })
         }
-        var position = 0
+        var position = entry.demand.isEmpty || !wantsReplies ? 0 : try prepareNotingEventSources()
         while position < entry.commands.count, !entry.collections.needsWorker {
             guard entry.requests[position].operation == .collectionWrite else {
                 try prepare(entry.requests[position], entry.commands[position], wantsReply: wantsReplies)
@@ -166,6 +166,21 @@ package final class ShardStateMachine<Store: RowStore>: @unchecked Sendable {
         entry.completeBatch()
         entry.isReady = true
         return .ready
+    }
+
+    /// Prepares the commands one by one, and returns the position after the last one that it has prepared.
+    @inline(never)
+    private func prepareNotingEventSources() throws(ApplyError) -> Int {
+        var position = 0
+        while position < entry.commands.count, !entry.collections.needsWorker {
+            let (command, start) = (entry.commands[position], entry.events.bytes.count)
+            try prepare(entry.requests[position], command, wantsReply: true)
+            if case let end = entry.events.bytes.count, end > start {
+                entry.eventSources.append(EventSource(ordinal: command.ordinal, bytes: start..<end))
+            }
+            position += 1
+        }
+        return position
     }
 
     /// Writes the prepared changes.

@@ -19,6 +19,12 @@ package struct EventDemand: OptionSet, Sendable {
     package static let expiries = EventDemand(rawValue: 4)
 }
 
+/// The command that has caused a range of an entry's events.
+struct EventSource: Sendable {
+    let ordinal: UInt32
+    let bytes: Range<Int>
+}
+
 extension StagedEntry {
     /// Records the keyspace events for a single-key write that replaced `row`.
     ///

@@ -68,6 +68,7 @@ struct StagedEntry {
     var etcdWriter: EtcdWriter?
     var etcdNews: EtcdNews?
     var events = KeyEvents()
+    var eventSources: [EventSource] = []
     /// The keys that this entry removes, for the `RemovalTable`.
     var removals: [Removal] = []
     /// How many expired keys this entry removes or replaces.
@@ -112,6 +113,7 @@ struct StagedEntry {
         if etcdWriter != nil { etcdWriter = nil }
         if etcdNews != nil { etcdNews = nil }
         if !events.isEmpty { events = KeyEvents() }
+        if !eventSources.isEmpty { eventSources.removeAll(keepingCapacity: eventSources.count <= 1_024) }
         if !removals.isEmpty { removals.removeAll(keepingCapacity: removals.capacity <= RemovalTable.cellsMax) }
         if !recordedChanges.isEmpty {
             recordedChanges.removeAll(keepingCapacity: recordedChanges.capacity <= Self.bytesKept)
@@ -167,6 +169,7 @@ struct StagedEntry {
             arena: arena,
             replies: replies,
             faults: faults,
+            eventSources: eventSources,
             openings: collections.openings,
             lock: lock,
             etcdNews: etcdNews
@@ -182,6 +185,7 @@ struct StagedEntry {
         let prepared = try result.get()
         adopt(prepared.changes)
         (arena, replies, faults) = (prepared.arena, prepared.replies, prepared.faults)
+        eventSources = prepared.eventSources
         (lock, etcdNews, collections.openings) = (prepared.lock, prepared.etcdNews, prepared.openings)
         return true
     }

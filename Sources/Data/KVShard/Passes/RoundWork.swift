@@ -41,6 +41,8 @@ package final class RoundWork: @unchecked Sendable {
         /// Each shard's part of the decision that commits the first `completeCount` jobs.
         package var shares: [RoundCommand.Share] = []
         package var usedPages = PageHints()
+        /// The tracking clients behind each share's writes.
+        package var writers: [ShardID: Writers] = [:]
 
         package init() {}
     }
@@ -156,9 +158,10 @@ package final class RoundWork: @unchecked Sendable {
 
     /// Runs the jobs in order, and notes what they miss; call it on a worker.
     ///
-    /// `now` returns the monotonic time in nanoseconds.
+    /// `writers` has an element for each job, or none. `now` returns the monotonic time in nanoseconds.
     package func runPass(
         _ jobs: [(request: [UInt8], seed: UInt64)],
+        writers: [Writers?] = [],
         _ runner: (any ProgramRunner)?,
         now: () -> UInt64
     ) -> PassResult {
@@ -167,6 +170,7 @@ package final class RoundWork: @unchecked Sendable {
         let pass = Pass(self)
         let (trial, start) = (GroupTrial(pass), now())
         var (result, completeWrites, elapsed) = (PassResult(), 0, UInt64(0))
+        var writeEnds: [Int] = []
         for (request, seed) in jobs
         where elapsed < Self.nanosecondsMax && Limit.coordinatorRoundBytes.admits(trial.writtenBytes + 1) {
             pass.beginJob(seed: seed)
@@ -183,6 +187,7 @@ package final class RoundWork: @unchecked Sendable {
                     nanoseconds: elapsed - began
                 )
             )
+            if !writers.isEmpty { writeEnds.append(trial.writes.count) }
             if !pass.isDry { (result.completeCount, completeWrites) = (result.outcomes.count, trial.writes.count) }
         }
         // With the same inputs, a pass gets past the key that the last one missed.
@@ -190,7 +195,17 @@ package final class RoundWork: @unchecked Sendable {
         guard result.completeCount > 0 else { return result }
         result.usedPages = pass.usedPages
         for changes in trial.pageChanges { result.usedPages.note(changes) }
-        result.shares = withExtendedLifetime(trial) { shares(of: trial.writes[..<completeWrites]) }
+        withExtendedLifetime(trial) {
+            result.shares = shares(of: trial.writes[..<completeWrites])
+            guard let empty = WriterLedger(for: writers) else { return }
+            var (ledgers, start) = ([ShardID: WriterLedger](), 0)
+            for (client, end) in zip(writers, writeEnds.prefix(result.completeCount)) {
+                for write in trial.writes[exchange(&start, with: end)..<end] {
+                    ledgers[write.shard, default: empty].add(write.request, of: client)
+                }
+            }
+            result.writers = ledgers.compactMapValues(\.result)
+        }
         return result
     }
 

@@ -94,7 +94,7 @@ struct Blocking: CommandHandlers {
             sources: sources,
             timeoutMilliseconds: milliseconds == 0 ? nil : milliseconds
         )
-        request.endsWithProbeError = endsWithProbeError
+        (request.endsWithProbeError, request.writers) = (endsWithProbeError, session.tracking.tracker?.writers)
         let keyHashes = sources.map(\.key.hashValue)
         noteBlocked(true, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
         service.block(request) { result in

@@ -1,4 +1,5 @@
 import KVAccess
+import KVBase
 import KVRequests
 import NIOCore
 import Synchronization
@@ -6,8 +7,43 @@ import Synchronization
 struct ClientCommands: CommandHandlers {
     let session: RedisSession
 
-    /// Longer pauses are cut to a year, so that a deadline cannot overflow.
-    private static let pauseMillisecondsMax: Int64 = 365 * 86_400_000
+    private typealias AnswerWriter = @Sendable (ClientAnswer, inout ByteBuffer, _ isRESP3: Bool) -> Void
+
+    /// Throws inside a transaction, whose commands cannot wait for other nodes.
+    func requireOwnReply() throws(RESPError) {
+        guard session.destination.isCapturing else { return }
+        throw .own(
+            "ERR this CLIENT command needs the other nodes, so it is not allowed inside MULTI; send it on its own"
+        )
+    }
+
+    /// Carries out an order at every node that it may concern, and replies.
+    ///
+    /// If `refusal` returns an error for the answer, the client gets that error instead.
+    private func run(
+        _ order: ClientOrder,
+        refusal: @escaping @Sendable (ClientAnswer) -> RESPError? = { _ in nil },
+        _ write: @escaping AnswerWriter
+    ) throws(RESPError) {
+        let directory = shared.directory
+        // The status may lack a new member, so only a transaction relies on it.
+        let isShared = session.destination.isCapturing ? directory.mayHaveOtherNodes : directory.isShared
+        let needsOthers = isShared && order.target.flatMap(shared.session) == nil
+        if needsOthers { try requireOwnReply() }
+        let own = directory.carryOut(order, on: loop.eventLoop, caller: session)
+        guard needsOthers else {
+            if let error = refusal(own) { throw error }
+            return reply { write(own, &$0, $1) }
+        }
+        let sequence = expectCustom()
+        directory.sendToOthers(order) { result in
+            guard let others = session.replies.value(of: result, orFail: sequence) else { return }
+            var all = own
+            all.add(others)
+            guard let line = refusal(all)?.text else { return finish(sequence) { [all] in write(all, &$0, $1) } }
+            session.replies.answer(sequence, .failed) { $0.writeError(line) }
+        }
+    }
 
     /// CLIENT UNBLOCK id [TIMEOUT | ERROR].
     private func unblockClient(_ arguments: Arguments) throws(RESPError) {
@@ -16,36 +52,34 @@ struct ClientCommands: CommandHandlers {
         guard arguments.count == 3 || isError || arguments.matches(3, "TIMEOUT") else {
             throw .own("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
         }
-        let id = try arguments.integer(2)
-        let target = shared.sessions.first { $0.info.id == id && $0.info.names.withLock(\.isBlocked) }
+        let id = UInt64(clamping: try arguments.integer(2))
         // Ordinary users may unblock their own connections, because client libraries rely on that.
-        guard service.mayAdminister || target == nil || target?.service.name == service.name else {
-            throw .own("NOPERM only administrators may unblock the connections of other users")
-        }
-        target?.loop.eventLoop.execute {
-            target?.blocking.interrupt(isError ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : nil)
-        }
-        reply { output, _ in output.writeNumber(target == nil ? 0 : 1) }
+        let choice = ClientChoice(ids: [id], user: service.mayAdminister ? nil : service.name)
+        let denied = RESPError.own("NOPERM only administrators may unblock the connections of other users")
+        try run(
+            .unblock(choice, isError: isError),
+            refusal: { $0.isDenied ? denied : nil },
+            { answer, output, _ in output.writeNumber(Int64(answer.count)) }
+        )
     }
 
     /// CLIENT PAUSE milliseconds [WRITE|ALL], and CLIENT UNPAUSE.
     private func pauseClients(_ arguments: Arguments) throws(RESPError) {
         guard service.mayAdminister else { throw .own("NOPERM only administrators may pause clients") }
-        if arguments.matches(1, "UNPAUSE") {
-            shared.oversight.pause.end()
-        } else {
+        var order = ClientOrder.pause(.none, milliseconds: 0)
+        if arguments.matches(1, "PAUSE") {
             let isWrite = arguments.count == 4 && arguments.matches(3, "WRITE")
             guard arguments.count == 3 || isWrite || (arguments.count == 4 && arguments.matches(3, "ALL")) else {
                 throw .own("ERR CLIENT PAUSE mode must be WRITE or ALL")
             }
-            let duration = TimeAmount.milliseconds(min(try arguments.timeout(2), Self.pauseMillisecondsMax))
-            shared.oversight.pause.begin(isWrite ? .write : .all, for: duration, on: loop.eventLoop)
+            let milliseconds = min(try arguments.timeout(2), ClientOrder.pauseMillisecondsMax)
+            order = .pause(isWrite ? .write : .all, milliseconds: milliseconds)
         }
+        try run(order) { _, output, _ in output.writeSimple("OK") }
         session.auditor.audit(
             action: "CLIENT \(arguments.text(1).uppercased())",
             subject: (2..<arguments.count).map(arguments.text).joined(separator: " ")
         )
-        replyOK()
     }
 
     func clientInTransaction(_ arguments: Arguments) throws(RESPError) {
@@ -78,7 +112,7 @@ struct ClientCommands: CommandHandlers {
             // forwards them instead.
             replyOK()
         } else if arguments.matches(1, "INFO") {
-            tell(of: [info])
+            try tell(of: ClientChoice(ids: [info.id]))
         } else if arguments.matches(1, "LIST") || arguments.matches(1, "KILL") {
             guard service.mayAdminister else {
                 throw .own("NOPERM only administrators may list or close other connections")
@@ -121,68 +155,65 @@ struct ClientCommands: CommandHandlers {
         return arguments.text(index)
     }
 
-    private func tell(of clients: [ClientInfo]) {
+    private func tell(of choice: ClientChoice) throws(RESPError) {
         // Update this session's statistics first, so that the listing reflects the command that is running now.
         session.statistics.noteBurst()
         session.statistics.noteLoad()
-        let now = shared.settings.now()
-        let text = clients.map { $0.line(now: now, shared.table) + "\n" }.joined()
-        reply { output, isRESP3 in output.writeText(text, isRESP3: isRESP3) }
+        try run(.list(choice)) { answer, output, isRESP3 in output.writeText(answer.lines, isRESP3: isRESP3) }
     }
 
     /// CLIENT LIST [TYPE type | ID id …].
     private func listClients(_ arguments: Arguments) throws(RESPError) {
-        if arguments.count == 2 { return tell(of: shared.clients) }
+        if arguments.count == 2 { return try tell(of: ClientChoice()) }
         if arguments.count == 4, arguments.matches(2, "TYPE") {
-            return tell(of: shared.clients.filter(try typeFilter(arguments, 3)))
+            return try tell(of: ClientChoice(kind: try kind(arguments, 3)))
         }
         guard arguments.count > 3, arguments.matches(2, "ID") else { throw .syntax }
-        var asked: Set<UInt64> = []
+        var chosen = ClientChoice()
         for index in 3..<arguments.count {
             guard let id = decimal(arguments[index]), id > 0 else { throw .own("ERR Invalid client ID") }
-            asked.insert(UInt64(id))
+            chosen.ids.insert(UInt64(id))
         }
-        tell(of: shared.clients.filter { asked.contains($0.id) })
+        try tell(of: chosen)
     }
 
     /// Parses a client type; subscribers are of the type `pubsub`, and all other connections are `normal`.
-    private func typeFilter(_ arguments: Arguments, _ index: Int) throws(RESPError) -> (ClientInfo) -> Bool {
-        let wantsSubscribers = arguments.matches(index, "PUBSUB")
-        if wantsSubscribers || arguments.matches(index, "NORMAL") {
-            return { $0.names.withLock { $0.listening.isSubscriber } == wantsSubscribers }
-        }
+    private func kind(_ arguments: Arguments, _ index: Int) throws(RESPError) -> ClientChoice.Kind {
+        if arguments.matches(index, "PUBSUB") { return .pubsub }
+        if arguments.matches(index, "NORMAL") { return .normal }
         guard
             arguments.matches(index, "MASTER") || arguments.matches(index, "REPLICA")
                 || arguments.matches(index, "SLAVE")
         else { throw .own("ERR Unknown client type '\(arguments.text(index))'") }
-        return { _ in false }
+        return .replication
     }
 
     /// CLIENT KILL address, or CLIENT KILL [ID id] [ADDR address] [LADDR address] [USER name] [TYPE type] [SKIPME
     /// yes|no].
     private func killClients(_ arguments: Arguments) throws(RESPError) {
-        let chosen = try arguments.count == 3 ? ClientChoice(address: arguments.text(2)) : choice(arguments)
-        let own = info.id
-        let found = shared.sessions.filter { chosen.includes($0.info) && !(chosen.sparesOwn && $0.info.id == own) }
-        for other in found where other !== session { other.closeSoon() }
-        if arguments.count == 3, found.isEmpty { throw .own("ERR No such client") }
-        reply { [isLegacy = arguments.count == 3] output, _ in
-            if isLegacy { output.writeStaticString("+OK\r\n") } else { output.writeNumber(Int64(found.count)) }
-        }
-        if found.contains(where: { $0 === session }) { session.closeWhenAnswered() }
+        let isLegacy = arguments.count == 3
+        let chosen = try isLegacy ? ClientChoice(address: arguments.text(2)) : choice(arguments)
+        try run(
+            .kill(chosen),
+            refusal: { isLegacy && $0.count == 0 ? .own("ERR No such client") : nil },
+            { answer, output, _ in
+                if isLegacy { output.writeSimple("OK") } else { output.writeNumber(Int64(answer.count)) }
+            }
+        )
+        if chosen.includes(info, now: shared.settings.now()) { session.closeWhenAnswered() }
     }
 
     private func choice(_ arguments: Arguments) throws(RESPError) -> ClientChoice {
-        var chosen = ClientChoice(sparesOwn: true)
+        var chosen = ClientChoice(spared: info.id)
         for index in stride(from: 2, to: arguments.count, by: 2) {
             guard index + 1 < arguments.count else { throw .syntax }
             if arguments.matches(index, "ID") {
                 guard let id = decimal(arguments[index + 1]), id > 0 else {
                     throw .own("ERR client-id should be greater than 0")
                 }
-                chosen.id = UInt64(id)
+                chosen.ids = [UInt64(id)]
             } else if arguments.matches(index, "TYPE") {
-                chosen.hasType = try typeFilter(arguments, index + 1)
+                chosen.kind = try kind(arguments, index + 1)
             } else if arguments.matches(index, "ADDR") {
                 chosen.address = arguments.text(index + 1)
             } else if arguments.matches(index, "LADDR") {
@@ -196,33 +227,14 @@ struct ClientCommands: CommandHandlers {
                     throw .own("ERR maxage is not an integer or out of range")
                 }
                 guard seconds > 0 else { throw .own("ERR maxage should be greater than 0") }
-                let now = shared.settings.now()
-                chosen.connectedBy = now - min(now / 1_000, UInt64(seconds)) * 1_000
+                chosen.ageSecondsMin = UInt64(seconds)
             } else if arguments.matches(index, "SKIPME") {
                 guard arguments.matches(index + 1, "YES") || arguments.matches(index + 1, "NO") else { throw .syntax }
-                chosen.sparesOwn = arguments.matches(index + 1, "YES")
+                chosen.spared = arguments.matches(index + 1, "YES") ? info.id : 0
             } else {
                 throw .syntax
             }
         }
         return chosen
-    }
-}
-
-/// The filters of CLIENT KILL; a connection must match all of them.
-private struct ClientChoice {
-    var id: UInt64?
-    var address: String?
-    var localAddress: String?
-    var user: String?
-    /// Matches only clients that connected at or before this time, in milliseconds since 1970.
-    var connectedBy = UInt64.max
-    var hasType: (ClientInfo) -> Bool = { _ in true }
-    var sparesOwn = false
-
-    func includes(_ info: ClientInfo) -> Bool {
-        hasType(info) && (id.map { $0 == info.id } ?? true) && (address.map { $0 == info.remoteAddress } ?? true)
-            && info.connectedAt <= connectedBy && (localAddress.map { $0 == info.localAddress } ?? true)
-            && (user.map { name in info.names.withLock { $0.user == name } } ?? true)
     }
 }

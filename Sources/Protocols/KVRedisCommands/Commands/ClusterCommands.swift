@@ -28,7 +28,7 @@ private let entries: [Command] = [
         1,
         [.fast, .loading],
         categories: [.connection],
-        "Allows stale reads from the nearest replica."
+        "Allows stale reads from the nearest replica, on the cluster listener."
     ) { (session, _) throws(RESPError) in
         ClusterCommands(session: session).setStaleReads(true)
     },
@@ -178,8 +178,8 @@ struct ClusterCommands: CommandHandlers {
     }
 
     fileprivate func setStaleReads(_ isStale: Bool) {
-        session.consistency = isStale ? .stale : shared.settings.consistency
         info.names.withLock { $0.isReadOnly = isStale }
+        session.followReadMode()
         replyOK()
     }
 

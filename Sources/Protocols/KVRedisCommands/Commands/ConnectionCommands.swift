@@ -107,7 +107,7 @@ private let clientSubcommands: [Subcommand] = [
         -3,
         categories: [.admin, .dangerous],
         "PAUSE milliseconds [WRITE|ALL]",
-        "Holds back the commands of this node's Redis clients; administrators only."
+        "Holds back the commands of Redis clients; administrators only."
     ),
     Subcommand("reply", 3, "REPLY ON|OFF|SKIP", "Turns replies on or off, or skips the next one."),
     Subcommand("setinfo", 4, "SETINFO LIB-NAME|LIB-VER text", "Says which library the client uses."),
@@ -158,7 +158,6 @@ struct ConnectionCommands: CommandHandlers {
     fileprivate func resetConnection(_ arguments: Arguments) throws(RESPError) {
         session.subscriber.stopListening()
         session.isRESP3 = false
-        session.consistency = shared.settings.consistency
         session.database = .first
         session.databases.takeStoredKeys(false)
         session.dispatcher.resumeReplies()
@@ -171,6 +170,7 @@ struct ConnectionCommands: CommandHandlers {
         info.names.withLock { names in
             names = ClientInfo.Names(libraryName: names.libraryName, libraryVersion: names.libraryVersion)
         }
+        session.followReadMode()
         reply { output, _ in output.writeSimple("RESET") }
     }
 

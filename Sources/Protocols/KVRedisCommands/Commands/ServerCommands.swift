@@ -239,6 +239,7 @@ struct ServerCommands: CommandHandlers {
         session.auditor.audit(arguments, flushedAtMs: isValid ? shared.settings.now() : nil)
         guard isValid else { throw .syntax }
         let sequence = expectCustom()
+        session.tracking.noteFlush()
         if service.shardLayout.plantedBugs.contains(.flushIsOvertaken) { session.pipeline.releaseLaterCommands() }
         StoredCodeRescue(session: session).prepareFlush(of: databases) { error in
             if let error { return fail(sequence, error) }

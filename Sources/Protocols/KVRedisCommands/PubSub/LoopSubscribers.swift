@@ -128,7 +128,8 @@ final class LoopSubscribers: @unchecked Sendable {
     private func handle(_ record: MessageRecord) {
         switch record {
         case .message(let kind, let channel, let payload): deliver(payload, on: channel, kind)
-        case .changed(let key): tracked.keyChanged(key)
+        case .changed(let key): tracked.keyChanged(key, by: nil)
+        case .written(let key, let client): tracked.keyChanged(key, by: client)
         case .allChanged: tracked.allChanged()
         case .restart: dismissSubscribers()
         case .interest, .setting: break

@@ -73,6 +73,14 @@ struct PushQueue: SessionPart {
         if session.replies.isEmpty { session.markDirtyForPushes() } else { session.markDirty() }
     }
 
+    /// Writes a push before all pending replies.
+    ///
+    /// - Precondition: the output does not end inside a reply.
+    func pushAhead(_ pushes: Pushes) {
+        state.unreadBytes += pushes.byteCount
+        session.replies.writeAhead { pushes.write(to: &$0, isRESP3: isRESP3) }
+    }
+
     /// Moves the held pushes to the output or the reply queue, unless they still have to wait.
     func releasePushes() {
         guard state.heldPushes.readableBytes > 0 else { return }

@@ -36,6 +36,8 @@ struct ReplyQueue: SessionPart {
     var outputCapacity: Int { state.output.capacity }
     var stashedBytes: Int { state.pending.stash.readableBytes }
     var hasWaitingParts: Bool { !state.longReplies.isEmpty }
+    /// Whether the output ends in the middle of an MGET's reply; other long replies continue only after a flush.
+    var isInsideReply: Bool { !isEmpty && state.pending[aggregateOf: head]?.sentCount ?? 0 > 0 }
     var hasRoomForLongReply: Bool {
         Limit.longReplyCommands.hasRoom(at: state.longReplies.commandCount, under: LongReplies.commandsMax)
     }
@@ -252,7 +254,6 @@ struct ReplyQueue: SessionPart {
         if let error { session.writeGuard.noteFailure(of: sequence, error) }
         if error?.code == .unknownOutcome { DepartedClient.stopAtUnknownOutcome(session) }
         if error?.code == .overloaded, session.pipeline.sendsMuch { session.reader.rest() }
-        if session.subscriber.isListening { session.tracking.distrustOwnWrites() }
         if error?.code == .permissionDenied {
             session.auditor.noteDenial(.key, of: Int(state.pending[sequence].command))
         }

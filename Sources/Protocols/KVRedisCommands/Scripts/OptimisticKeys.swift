@@ -90,9 +90,6 @@ struct OptimisticKeys: ScriptKeys {
     /// All keys that were read or assumed to be absent.
     var keys: [[UInt8]] { Array(entries.keys) }
 
-    /// The keys that the script has written, excluding those that it has deleted.
-    var keysSet: [[UInt8]] { entries.filter { $0.value.isChanged && $0.value.row != nil }.map(\.key) }
-
     /// Stops assuming that unread keys are absent.
     ///
     /// From now on, accessing an unread key moves the script to the leader.

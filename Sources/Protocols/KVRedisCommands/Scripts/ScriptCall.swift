@@ -65,7 +65,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         order.function == nil ? session.shared.scripts.engine : session.shared.scripts.functionEngine
     }
 
-    private var prefersHere: Bool { busy.threshold != nil || session.tracking.tracker?.options.skipsOwnWrites == true }
+    private var prefersHere: Bool { busy.threshold != nil }
 
     /// Whether the connection's later commands must wait undispatched, because they could be refused as BUSY.
     var holdsCommands: Bool { busy.threshold != nil }
@@ -136,7 +136,6 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     }
 
     private func fail(_ line: String) {
-        session.tracking.distrustOwnWrites()
         endWatch()
         session.shared.count(tally)
         _ = room.end(answerBytes: 0)
@@ -276,10 +275,8 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
         known.commit(to: &batch)
         // Combining the requests into a transaction cannot fail, because all keys are in one slot.
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
-        if session.subscriber.isListening { session.tracking.trackWrites(to: known.keysSet) }
         submit(batch) { [self] replies in
             guard replies.first?.outcome == .conditionFailed else { return succeed() }
-            session.tracking.distrustOwnWrites()
             if let line = placement.failureAfterConflict() { return fail(line) }
             // The answer is discarded. If its memory stayed reserved, the read could wait for that memory forever.
             room.release()
@@ -359,7 +356,6 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     // MARK: At the leader
 
     private func moveToLeader(_ move: ScriptPlacement.Move) {
-        session.tracking.distrustOwnWrites()
         tally = CallTally()
         if move.isPreference {
             order.script.prefersLeader.store(true, ordering: .relaxed)
@@ -429,6 +425,8 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     }
 
     func demand(for tag: UInt64, bytes: Int) -> ReplyDemand { charges.withLock { $0.isEmpty ? .ready : .blocked } }
+
+    func writers(of tag: UInt64) -> Writers? { session.writers(of: tag) }
 
     func keep(_ charge: ReplyCharge, for tag: UInt64) { charges.withLock { $0.append(charge) } }
 

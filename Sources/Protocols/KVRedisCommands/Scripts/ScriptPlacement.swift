@@ -5,7 +5,7 @@ import KVService
 /// Decides where one call of a script runs: on the client's event loop, on the long-script thread, or at the leader.
 ///
 /// A script that writes goes to the leader. It commits at the client's node only if the leader may not accept scripts, or
-/// if SCRIPT KILL or NOLOOP depends on that.
+/// if SCRIPT KILL depends on that.
 ///
 /// A script can move to a later place in that list, but never back. This type does no I/O; `ScriptCall` carries out its
 /// decisions. The parameter `isUpgraded` says whether the leader is known to accept scripts.
@@ -80,7 +80,7 @@ struct ScriptPlacement {
 
     /// Chooses where the script runs first.
     ///
-    /// Set `prefersHere` if the long-script thread is enabled, or if the client tracks keys with NOLOOP.
+    /// Set `prefersHere` if the long-script thread is enabled.
     /// `slot` is the slot of all keys, or nil if they are in several.
     mutating func start(
         _ history: History,

@@ -1,7 +1,7 @@
 import KVAccess
 import KVBase
 package import KVRequests
-package import KVService
+import KVService
 import KVTelemetry
 package import NIOCore
 import Synchronization
@@ -47,7 +47,8 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     /// The role of the client's listener; a session that runs another node's script takes it from that script.
     var role: ListenerRole
     var isRESP3 = false
-    var consistency: Consistency
+    /// See `followReadMode`.
+    private(set) var consistency: Consistency
     var database = Database.first
 
     /// The session's transport, which `open` sets and `transportClosed` clears.
@@ -73,6 +74,8 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     private var isDirty = false
     /// Nobody awaits the reads whose tag is below this one.
     private let abandonedEnd = Atomic<UInt64>(0)
+    /// A copy of `Tracker.writers` for the home scheduler.
+    let sharedWriters = Mutex<Writers?>(nil)
 
     // Each of these states is private to the `SessionPart` that declares it.
     let readerState: CommandReader.State
@@ -139,6 +142,15 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
         if eventLoop.inEventLoop { job() } else { eventLoop.execute(job) }
     }
 
+    /// Chooses the consistency of reads, after READONLY, READWRITE or a change of tracking.
+    ///
+    /// Only a node of a Redis Cluster serves stale reads, because a single Redis is a master. A stale value could
+    /// arrive after its invalidation and stay cached, so a tracking client gets none.
+    func followReadMode() {
+        let isStale = shared.settings.role == .cluster && tracking.tracker == nil && info.names.withLock(\.isReadOnly)
+        consistency = isStale ? .stale : shared.settings.consistency
+    }
+
     // MARK: Input
 
     /// Starts the session; the transport must later call `transportClosed` or `clientLeft`.
@@ -192,7 +204,9 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     package var keepsReadsInOrder: Bool { true }
 
-    package func connection(of tag: UInt64) -> UInt32? { max(1, UInt32(truncatingIfNeeded: info.id)) }
+    package func connection(of tag: UInt64) -> UInt32? { max(1, ClientIDs.serial(of: info.id)) }
+
+    package func writers(of tag: UInt64) -> Writers? { sharedWriters.withLock { $0 } }
 
     package func hasAbandoned(_ tag: UInt64) -> Bool { tag < abandonedEnd.load(ordering: .relaxed) }
 
@@ -238,7 +252,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
         isDirty = false
         guard !isClosed, !isAborted else { return }
         if subscriber.isListening {
-            tracking.redirectInvalidations()
+            tracking.endTurn()
             pushes.releasePushes()
         }
         if writeGuard.isActive { writeGuard.review() }
@@ -293,11 +307,10 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     /// Closes the connection once its commands are answered, so that the client asks a sentinel for another node.
     ///
     /// A blocked client gets no error, because job queues reconnect after a closed connection but exit after an error.
-    /// - Returns: false if the connection stays open. That happens if the client reads stale data, because even a
-    ///   cut-off node can serve such reads.
-    package func dismiss(_ dismissal: ClientDismissal) -> Bool {
+    /// - Returns: false if the connection has closed already.
+    package func dismiss() -> Bool {
         eventLoop.assertInEventLoop()
-        guard !isClosed, dismissal == .drained || consistency != .stale else { return false }
+        guard !isClosed else { return false }
         blocking.interruptSilently()
         drain()
         return true

@@ -14,8 +14,6 @@ final class TrackedKeys {
     private let outlet: MessageOutlet
     private var trackers: [ObjectIdentifier: Tracker] = [:]
     private var broadcasters: [Tracker] = []
-    /// The trackers that are waiting for key events caused by their own client's writes (NOLOOP).
-    private var writers: [ObjectIdentifier: Tracker] = [:]
     private var readers: [[UInt8]: [Tracker]] = [:]
     private var own = (items: 0, bytes: 0)
     /// The trackers that have invalidations to send.
@@ -39,7 +37,6 @@ final class TrackedKeys {
     func remove(_ tracker: Tracker) {
         tracker.session = nil
         trackers[ObjectIdentifier(tracker)] = nil
-        writers[ObjectIdentifier(tracker)] = nil
         if tracker.options.isBroadcast { broadcasters.removeAll { $0 === tracker } }
         center.tracking.change { $0.clients -= 1 }
         guard trackers.isEmpty else { return }
@@ -87,7 +84,7 @@ final class TrackedKeys {
             // are removed.
             if candidates.isEmpty { candidates = Array(readers.keys.prefix(readers.count / 64 + 1)) }
             guard let key = candidates.popLast() else { break }
-            invalidate(key, sparing: [])
+            invalidate(key, writtenBy: nil)
         }
         sendInvalidations()
     }
@@ -98,23 +95,12 @@ final class TrackedKeys {
             || (totals.bytes > totals.bytesMax && own.bytes > totals.bytesMax / loopCount)
     }
 
-    /// For NOLOOP, records that the next events on a key come from the client's own write.
-    func expect(_ count: Int, for key: [UInt8], from tracker: Tracker) {
-        tracker.ownWrites.expect(count, for: key)
-        writers[ObjectIdentifier(tracker)] = tracker
-    }
-
-    func keyChanged(_ name: UnsafeRawBufferPointer) {
+    /// `writer` is the id of the client that has changed the key, if that client uses NOLOOP.
+    func keyChanged(_ name: UnsafeRawBufferPointer, by writer: UInt64?) {
         let key = Array(name)
-        recent.note(key)
-        var spared: [Tracker] = []
-        for (id, tracker) in writers {
-            let mayFail = tracker.session?.replies.isEmpty == false
-            if tracker.ownWrites.skips(key, mayFail: mayFail) { spared.append(tracker) }
-            if !tracker.ownWrites.expectsEvents { writers[id] = nil }
-        }
-        invalidate(key, sparing: spared)
-        for tracker in broadcasters where !spared.contains(where: { $0 === tracker }) {
+        recent.note(key, by: writer)
+        invalidate(key, writtenBy: writer)
+        for tracker in broadcasters where writer == nil || tracker.ignoredWriter != writer {
             guard let position = tracker.options.prefixes.firstIndex(where: key.starts(with:)),
                 tracker.session?.service.mayRead(name) == true
             else { continue }
@@ -125,13 +111,12 @@ final class TrackedKeys {
 
     /// Queues an invalidation for each client that has read the key, and stops tracking the key for those clients.
     ///
-    /// The clients listed in the `spared` parameter are skipped and stay tracked, because they may have cached their
-    /// own write.
-    private func invalidate(_ key: [UInt8], sparing spared: [Tracker]) {
+    /// A writer with NOLOOP is skipped and stays tracked, because it may have cached its own write.
+    private func invalidate(_ key: [UInt8], writtenBy writer: UInt64?) {
         guard let all = readers.removeValue(forKey: key) else { return }
         var kept: [Tracker] = []
         for tracker in all {
-            if spared.contains(where: { $0 === tracker }) {
+            if writer != nil, tracker.ignoredWriter == writer {
                 kept.append(tracker)
             } else {
                 markDue(tracker)
@@ -144,10 +129,8 @@ final class TrackedKeys {
 
     func allChanged() {
         forgetAll()
-        writers = [:]
         for tracker in trackers.values {
             if center.hub.hasOlderPeer { tracker.session?.abandon() }
-            tracker.ownWrites = OwnWrites()
             guard tracker.mayHaveCached || tracker.options.isBroadcast else { continue }
             markDue(tracker)
             (tracker.due, tracker.changedKeys, tracker.mayHaveCached) = ([.all], [:], false)
@@ -161,7 +144,9 @@ final class TrackedKeys {
     func sendInvalidations() {
         for tracker in exchange(&due, with: []) {
             let invalidations = tracker.takeDue()
-            tracker.session?.tracking.send(invalidations, of: tracker)
+            if let session = tracker.session {
+                InvalidationDelivery(session: session, tracker: tracker).send(invalidations)
+            }
         }
     }
 }

@@ -1,3 +1,5 @@
+import KVRequests
+
 /// Tells a client to remove keys from its cache.
 enum Invalidation: Sendable, Equatable {
     case keys([[UInt8]])
@@ -9,8 +11,16 @@ enum Invalidation: Sendable, Equatable {
 
 /// One connection's tracking, from CLIENT TRACKING ON to OFF.
 ///
-/// Owned by its connection, and used only on its event loop.
-final class Tracker {
+/// SENDABLE: owned by its connection, and used only on its event loop.
+final class Tracker: @unchecked Sendable {
+    /// An invalidation that must follow the replies with a number below `sequence`.
+    struct Waiting {
+        let sequence: UInt64
+        let invalidation: Invalidation
+        /// Whether it is already queued behind those replies; if not, it has yet to be redirected.
+        let isPushed: Bool
+    }
+
     /// The tracked session, or nil once tracking is turned off.
     ///
     /// `TrackedKeys` lazily removes trackers that have no session.
@@ -21,7 +31,13 @@ final class Tracker {
     var isRedirectBroken = false
     /// Whether the client may have cached something since it was last told to forget everything.
     var mayHaveCached = false
-    var ownWrites = OwnWrites()
+    /// Accompanies the client's writes; nil until a client with OPTIN asks to cache a key.
+    var writers: Writers?
+    /// The reply number after the last write, and the first one that was unanswered at the end of the last turn.
+    var writesEnd: UInt64 = 0
+    var answeredEnd: UInt64 = 0
+    /// The reads of the scripts that were answered in this turn, each with its `scriptMark`.
+    var scriptReads: [(reads: ScriptReads, mark: UInt64)] = []
     /// The value of `RecentChanges.mark()` when the current command began; set only for scripts whose reads are
     /// tracked.
     var scriptMark: UInt64?
@@ -29,10 +45,9 @@ final class Tracker {
     var due: [Invalidation] = []
     /// In BCAST mode, the keys that changed in the current batch, grouped by the index of the prefix that they match.
     var changedKeys: [Int: Set<[UInt8]>] = [:]
-    /// Invalidations that will be redirected to another connection.
-    ///
-    /// Each one is held until this connection has written all replies with a number below `sequence`.
-    var redirected: [(sequence: UInt64, invalidation: Invalidation)] = []
+    var waiting: [Waiting] = []
+    /// Whether a call with invalidations is on its way to another node; later ones wait for its answer.
+    var isRedirecting = false
 
     init(_ session: RedisSession, _ options: TrackingOptions) {
         self.session = session
@@ -42,6 +57,9 @@ final class Tracker {
     var remembersReads: Bool {
         !options.isBroadcast && (options.isOptIn ? hasException : !(options.isOptOut && hasException))
     }
+
+    /// The client whose changes cause no invalidations: this one with NOLOOP, and otherwise none.
+    var ignoredWriter: UInt64? { options.skipsOwnWrites ? session?.info.id : nil }
 
     /// The id of the client that receives the invalidations, or 0 if they are not redirected.
     var redirect: Int64 { Int64(clamping: options.redirect ?? 0) }

@@ -1,6 +1,7 @@
 import KVAccess
 import KVBase
 import KVRequests
+import Synchronization
 
 /// CLIENT TRACKING for one client: remembers the keys that it reads, and sends their invalidations.
 struct Tracking: CommandHandlers {
@@ -13,9 +14,6 @@ struct Tracking: CommandHandlers {
         get { session.trackingState }
         nonmutating _modify { yield &session.trackingState }
     }
-
-    /// If more than this many redirected invalidations are queued, the client's whole cache is invalidated instead.
-    static let redirectedInvalidationsMax = 4_096
 
     /// The client's tracking state; nil while tracking is off.
     var tracker: Tracker? { state.tracker }
@@ -39,18 +37,56 @@ struct Tracking: CommandHandlers {
     }
 
     private func setTracking(_ arguments: Arguments) throws(RESPError) {
-        var options = try TrackingOptions(arguments, keyBytesMax: shared.limits.keyBytesMax)
-        if let id = options.redirect { try checkRedirect(to: id) }
-        guard arguments.matches(2, "ON") else {
+        let options = try TrackingOptions(arguments, keyBytesMax: shared.limits.keyBytesMax)
+        let isOn = arguments.matches(2, "ON")
+        if let id = options.redirect {
+            // Only administrators may redirect to a connection of another user.
+            let search = ClientOrder.find(ClientChoice(ids: [id], user: service.isAdministrator ? nil : service.name))
+            if shared.directory.carryOut(search, on: loop.eventLoop).count == 0 {
+                guard isOn, shared.directory.mayHaveOtherNodes else { throw Self.noTarget }
+                return try startTracking(options, after: search)
+            }
+        }
+        guard isOn else {
             guard arguments.matches(2, "OFF") else { throw .syntax }
             stopTracking()
             return replyOK()
         }
+        try startTracking(options)
+        session.subscriber.replyWhenSettled { output, _ in output.writeSimple("OK") }
+    }
+
+    private static let noTarget = RESPError.own("ERR The client ID you want redirect to does not exist")
+
+    /// Starts tracking if another node has the target of REDIRECT.
+    private func startTracking(_ options: TrackingOptions, after search: ClientOrder) throws(RESPError) {
+        try ClientCommands(session: session).requireOwnReply()
+        let sequence = expectCustom()
+        shared.directory.sendToOthers(search) { result in
+            loop.eventLoop.execute {
+                guard !session.isClosed, let answer = session.replies.value(of: result, orFail: sequence) else {
+                    return
+                }
+                do throws(RESPError) {
+                    guard let node = answer.node else { throw Self.noTarget }
+                    var options = options
+                    options.redirectNode = node
+                    try startTracking(options)
+                } catch {
+                    return session.replies.answer(sequence, .failed) { [text = error.text] in $0.writeError(text) }
+                }
+                shared.messages.hub.whenSettled { session.replies.answer(sequence) { $0.writeSimple("OK") } }
+            }
+        }
+    }
+
+    private func startTracking(_ asked: TrackingOptions) throws(RESPError) {
         if session.subscriber.closeIfCutOff() { throw RESPError(ServiceError.cutOff) }
         guard !shared.messages.hub.hasOlderPeer else {
             throw .line("ERR a node runs an older version that does not report changes; finish the upgrade first")
         }
         session.subscriber.expectPushes()
+        var options = asked
         let before = state.tracker?.options
         try options.follow(before)
         let tracker = state.tracker ?? Tracker(session, options)
@@ -60,23 +96,29 @@ struct Tracking: CommandHandlers {
             do { try trackedKeys.add(tracker) } catch { throw RESPError(error) }
         }
         (tracker.options, tracker.isRedirectBroken, state.tracker) = (options, false, tracker)
+        // Some libraries turn on OPTIN for every connection, and their writes need not wait until they cache a key.
+        if !options.isOptIn || options.skipsOwnWrites || tracker.writers != nil { nameWrites(of: tracker) }
         shared.messages.tracking.change { $0.prefixes += options.prefixes.count - (before?.prefixes.count ?? 0) }
         session.subscriber.noteListening()
-
-        session.subscriber.replyWhenSettled { output, _ in output.writeSimple("OK") }
+        session.followReadMode()
     }
 
-    /// Throws unless the target of REDIRECT exists and belongs to the same user; administrators may choose any target.
-    private func checkRedirect(to id: UInt64) throws(RESPError) {
-        guard let target = shared.session(id), service.isAdministrator || target.service.name == service.name else {
-            throw .own("ERR The client ID you want redirect to does not exist")
-        }
+    /// Makes the leaders name this client in its changes for NOLOOP, or else report them before they answer.
+    private func nameWrites(of tracker: Tracker) {
+        let node = shared.settings.node
+        let writers =
+            tracker.options.skipsOwnWrites
+            ? Writers(sole: Writer(node: node, client: info.id)) : Writers(waitingNodes: [node])
+        tracker.writers = writers
+        session.sharedWriters.withLock { $0 = writers }
     }
 
     func stopTracking() {
         guard let tracker = state.tracker else { return }
         state.tracker = nil
         trackedKeys.remove(tracker)
+        session.sharedWriters.withLock { $0 = nil }
+        session.followReadMode()
         shared.messages.tracking.change { $0.prefixes -= tracker.options.prefixes.count }
         session.subscriber.noteListening()
     }
@@ -117,7 +159,6 @@ struct Tracking: CommandHandlers {
     /// For EXEC, this covers all queued commands.
     func trackReads(_ index: Int, _ arguments: Arguments) {
         guard let tracker = state.tracker else { return }
-        if session.replies.isEmpty { tracker.ownWrites.confirm() }
         tracker.scriptMark = nil
         let remembers = tracker.remembersReads
         let flags = shared.table.entries[index].flags
@@ -127,6 +168,7 @@ struct Tracking: CommandHandlers {
             tracker.hasException = false
         }
         guard remembers else { return }
+        if tracker.writers == nil { nameWrites(of: tracker) }
         guard isExec else { return remember(index, arguments, for: tracker) }
         for queued in session.transaction.queue?.commands ?? [] {
             queued.withArguments { remember(queued.index, $0, for: tracker) }
@@ -143,58 +185,40 @@ struct Tracking: CommandHandlers {
         }
     }
 
-    /// Records the events that a command will cause, so that NOLOOP can skip the client's own writes.
-    ///
-    /// This is called after the command's handler has accepted the command.
-    func trackWrites(_ index: Int, _ arguments: Arguments) {
-        guard let tracker = state.tracker, tracker.options.skipsOwnWrites else { return }
-        let command = shared.table.commands[index]
-        let count = OwnWrites.eventCount(of: command.name, arguments)
-        guard count > 0, let positions = try? command.keyIndices(in: arguments) else { return }
-        for key in Set(positions.map { Array(arguments[$0]) }) {
-            trackedKeys.expect(count, for: key, from: tracker)
-        }
+    /// Notes that a command which has just been accepted may write.
+    func trackWrites(_ index: Int) {
+        guard let tracker = state.tracker, !tracker.options.skipsOwnWrites,
+            !shared.table.entries[index].flags.isDisjoint(with: [.write, .script])
+        else { return }
+        tracker.writesEnd = session.replies.tail
     }
 
-    func send(_ invalidations: [Invalidation], of tracker: Tracker) {
-        shared.messages.invalidations.add(UInt64(invalidations.count))
-        guard tracker.options.redirect != nil else { return invalidations.forEach(deliver) }
-        tracker.redirected += invalidations.map { (session.replies.tail, $0) }
-        redirectInvalidations()
-        if tracker.redirected.count > Self.redirectedInvalidationsMax {
-            tracker.redirected = [(session.replies.tail, .all)]
-        }
+    /// Tells the client to forget all keys, together with the reply to its own flush.
+    func noteFlush() {
+        guard let tracker = state.tracker, tracker.mayHaveCached || tracker.options.isBroadcast else { return }
+        tracker.mayHaveCached = false
+        InvalidationDelivery(session: session, tracker: tracker).send([.all])
     }
 
-    /// Forwards redirected invalidations once the replies that precede them have been written.
-    func redirectInvalidations() {
-        guard let tracker = state.tracker, !tracker.redirected.isEmpty else { return }
-        let ready = tracker.redirected.prefix { !session.pushes.hasRepliesDue(before: $0.sequence) }.map(\.invalidation)
-        guard !ready.isEmpty else { return }
-        tracker.redirected.removeFirst(ready.count)
-        guard let id = tracker.options.redirect else { return ready.forEach(deliver) }
-        if let target = shared.session(id) {
-            return target.onLoop { ready.forEach(target.tracking.deliver) }
-        }
-        tracker.isRedirectBroken = true
-        session.subscriber.noteListening()
-        guard isRESP3 else { return }
-        let notice = Pushes { array in
-            array.writeArrayHead(2)
-            array.writeBulk("tracking-redir-broken")
-            array.writeNumber(Int64(clamping: id))
-        }
-        session.pushes.push(notice)
+    /// Completes the output of this turn with the invalidations that belong to its replies.
+    func endTurn() {
+        guard let tracker = state.tracker else { return }
+        for (reads, mark) in exchange(&tracker.scriptReads, with: []) { track(reads, since: mark, for: tracker) }
+        InvalidationDelivery(session: session, tracker: tracker).endTurn()
     }
 
-    /// Pushes an invalidation to the client.
-    ///
-    /// A RESP2 client receives invalidations only in subscriber mode. In any other mode, the client would mistake the
-    /// message for a reply.
-    private func deliver(_ invalidation: Invalidation) {
-        guard isRESP3 || session.subscriber.isSubscriber else { return }
+    /// Pushes an invalidation to the client, behind its pending replies.
+    func deliver(_ invalidation: Invalidation) { if let push = encode(invalidation) { session.pushes.push(push) } }
+
+    func deliverAhead(_ invalidation: Invalidation) {
+        if let push = encode(invalidation) { session.pushes.pushAhead(push) }
+    }
+
+    /// The result is nil for a RESP2 client outside subscriber mode, which would mistake the message for a reply.
+    private func encode(_ invalidation: Invalidation) -> Pushes? {
+        guard isRESP3 || session.subscriber.isSubscriber else { return nil }
         let words = isRESP3 ? ["invalidate"] : ["message", Invalidation.channel]
-        let message = Pushes { array in
+        return Pushes { array in
             array.writeArrayHead(words.count + 1)
             for word in words { array.writeBulk(word) }
             switch invalidation {
@@ -202,16 +226,6 @@ struct Tracking: CommandHandlers {
             case .all: array.writeNull(isRESP3: isRESP3)
             }
         }
-        session.pushes.push(message)
-    }
-
-    /// Sends the invalidations that NOLOOP suppressed because they seemed to come from this client's own writes.
-    ///
-    /// This is needed after one of those writes fails, because another client may have caused the events instead.
-    func distrustOwnWrites() {
-        guard let tracker = state.tracker else { return }
-        let keys = tracker.ownWrites.abandon()
-        if !keys.isEmpty { send([.keys(keys)], of: tracker) }
     }
 
     // MARK: Scripts
@@ -225,33 +239,23 @@ struct Tracking: CommandHandlers {
         guard let (reads, reply) = try? ScriptReads.split(answer) else {
             return Array("-ERR internal: the leader's answer to the script cannot be decoded\r\n".utf8)
         }
-        // Track the keys in a later task, because a reply may be only partly written at this point.
-        loop.eventLoop.execute { track(reads ?? ScriptReads(order.words.keys), since: mark) }
+        // Track the keys at the end of the turn, because a reply may be only partly written at this point.
+        state.tracker?.scriptReads.append((reads ?? ScriptReads(order.words.keys), mark))
         return reply
     }
 
-    private func track(_ reads: ScriptReads, since mark: UInt64) {
-        guard let tracker = state.tracker else { return }
-        guard reads.isComplete else { return send([.all], of: tracker) }
+    private func track(_ reads: ScriptReads, since mark: UInt64, for tracker: Tracker) {
+        let delivery = InvalidationDelivery(session: session, tracker: tracker)
+        guard reads.isComplete else { return delivery.send([.all]) }
         var changed: [Invalidation] = []
         for key in reads.keys where key.withUnsafeBytes(isTrackable) {
-            if trackedKeys.recent.mayHaveChanged(key, since: mark) {
+            if trackedKeys.recent.mayHaveChanged(key, since: mark, ignoring: tracker.ignoredWriter) {
                 changed.append(.keys([key]))
             } else {
                 trackedKeys.remember(key, for: tracker)
             }
         }
-        if !changed.isEmpty { send(changed, of: tracker) }
-    }
-
-    /// Records that a script on this node is about to write these keys, so that NOLOOP can skip the resulting events.
-    ///
-    /// The keys include their database prefix.
-    func trackWrites(to keys: [[UInt8]]) {
-        guard let tracker = state.tracker, tracker.options.skipsOwnWrites else { return }
-        for key in keys {
-            trackedKeys.expect(1, for: Array(Database.name(of: key)), from: tracker)
-        }
+        if !changed.isEmpty { delivery.send(changed) }
     }
 
     /// The keys to track for a command.

@@ -1,3 +1,4 @@
+import KVBase
 import KVRequests
 
 struct TrackingOptions {
@@ -7,6 +8,8 @@ struct TrackingOptions {
     static let prefixesMax = 128
 
     var redirect: UInt64?
+    /// The node of the client `redirect`, if it is another node.
+    var redirectNode: NodeID?
     var isBroadcast = false
     var isOptIn = false
     var isOptOut = false

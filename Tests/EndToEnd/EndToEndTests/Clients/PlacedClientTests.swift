@@ -64,7 +64,7 @@ extension EndToEnd {
             let values = RESPConnection.Answer.list(keys.map { _ in .text(value) })
             #expect(try connection.ask(readAll) == values)
             #expect(try connection.ask("READONLY") == .ok)
-            #expect(try Poll.until(20) { try connection.ask(readAll) == values })
+            #expect(try connection.ask(readAll) == values)
         }
 
         private func useHTTP(_ node: TestCluster.Node) throws {

@@ -1,5 +1,6 @@
 import KVBase
 import KVController
+import KVNode
 import KVNodeCore
 import KVRESP
 import KVReplication
@@ -77,6 +78,14 @@ final class ScriptedRedis {
     deinit {
         placed.cluster.end()
         for connection in connections { connection.socket.dispose() }
+    }
+
+    /// Lets CLIENT commands reach the clients of all nodes.
+    func shareClients() {
+        for host in placed.cluster.hosts {
+            guard let listener = host.listener, let service = host.node?.clusterService else { continue }
+            listener.server.shareClients(through: service, on: listener.loop)
+        }
     }
 
     /// How many commands, scripts and transactions have run in sequences.

@@ -60,9 +60,11 @@ import Testing
         redis.send(pipeline, at: follower)
         try redis.placed.run(for: .milliseconds(25))
         // A stale listing shows that the round is half applied.
-        let replies = try redis.ask(["READONLY", "KEYS ?", "READWRITE", "KEYS ?"], at: leader)
-        #expect(replies[1].elements?.count == 1)
-        #expect(replies[3].elements?.count == 2)
+        let stale: Result<ScanPage, ServiceError> = try redis.placed.ask(leader) {
+            $0.scan(ScanRequest(limit: 100, keysOnly: true, consistency: .stale), completion: $1)
+        }
+        #expect(try stale.get().rows.count { $0.key.count == 1 } == 1)
+        #expect(try redis.ask(["KEYS ?"], at: leader)[0].elements?.count == 2)
         redis.placed.release()
         #expect(try redis.replies(at: follower) == expected)
     }

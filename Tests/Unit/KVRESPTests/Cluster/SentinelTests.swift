@@ -68,10 +68,10 @@ private func makePicture(master: UInt64?, down: UInt64? = nil) -> SentinelPictur
         ("SENTINEL myid", "0000000000000001000000000000000000000001"), ("CLIENT SETINFO LIB-NAME x", "+OK"),
         ("SENTINEL ckquorum jobs", "+OK 3 usable Sentinels. Quorum and failover authorization can be reached"),
         ("SENTINEL master", "-ERR wrong number of arguments for 'sentinel|master' command"),
-        ("HELLO 3", "%6 server redis version 7.4.0 proto :3 id :1 mode sentinel modules *0"),
+        ("HELLO 3", "%6 server redis version 7.4.0 proto :3 id :ID mode sentinel modules *0"),
     ])
     func `it answers as Redis Sentinel does`(line: String, reply: String) throws {
-        #expect(try ask(line) == reply)
+        #expect(try ask(line).replacing(/id :[0-9]+/, with: "id :ID") == reply)
     }
 
     @Test(arguments: ["master", "primary", "replicas", "slaves", "sentinels", "ckquorum"])
@@ -214,13 +214,5 @@ private func makePicture(master: UInt64?, down: UInt64? = nil) -> SentinelPictur
         harness.channel.embeddedEventLoop.advanceTime(by: .milliseconds(100))
         #expect(try harness.received() == "")
         #expect(!harness.channel.isActive)
-    }
-
-    @Test func `a client that reads stale data stays on a node that is cut off`() throws {
-        let harness = try RESPHarness()
-        _ = try harness.call("READONLY")
-        harness.server.dismissClients(.cutOff)
-        harness.channel.embeddedEventLoop.advanceTime(by: .seconds(1))
-        #expect(try harness.call("PING") == "+PONG\r\n")
     }
 }

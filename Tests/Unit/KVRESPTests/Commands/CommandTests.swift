@@ -73,7 +73,6 @@ import Testing
                 + "*4\r\n$4\r\ntype\r\n$5\r\nindex\r\n$4\r\nspec\r\n*2\r\n$5\r\nindex\r\n:1\r\n$9\r\nfind_keys\r\n"
                 + "*4\r\n$4\r\ntype\r\n$5\r\nrange\r\n$4\r\nspec\r\n*6\r\n$7\r\nlastkey\r\n:0\r\n$7\r\nkeystep\r\n:1\r\n$5\r\nlimit\r\n:0\r\n*0\r\n"
         ),
-        ("CLIENT ID", ":1\r\n"),
         ("CLIENT GETNAME", "$-1\r\n"),
         ("CLIENT SETNAME me", "+OK\r\n"),
         ("CLIENT SETINFO LIB-NAME lib", "+OK\r\n"),
@@ -424,8 +423,10 @@ import Testing
 
     @Test func `CLIENT LIST shows those that were asked for`() throws {
         let harness = try RESPHarness()
-        for line in ["CLIENT LIST ID 9 1", "CLIENT LIST TYPE normal", "CLIENT LIST TYPE NORMAL"] {
-            #expect(try harness.send(encode(line: line)).contains("id=1 addr=127.0.0.1:1 "), "\(line)")
+        let id = try harness.id()
+        #expect(try harness.call("CLIENT", "ID") == ":\(id)\r\n")
+        for line in ["CLIENT LIST ID 9 \(id)", "CLIENT LIST TYPE normal", "CLIENT LIST TYPE NORMAL"] {
+            #expect(try harness.send(encode(line: line)).contains("id=\(id) addr=127.0.0.1:1 "), "\(line)")
         }
         for line in ["CLIENT LIST ID 2", "CLIENT LIST TYPE pubsub"] {
             #expect(try harness.send(encode(line: line)) == "$0\r\n\r\n", "\(line)")
@@ -451,7 +452,7 @@ import Testing
     @Test func `CLIENT LIST shows who is connected`() throws {
         let harness = try RESPHarness()
         _ = try harness.call("CLIENT", "SETNAME", "me")
-        #expect(try harness.call("CLIENT", "LIST").contains("id=1 addr=127.0.0.1:1 "))
+        #expect(try harness.call("CLIENT", "LIST").contains("id=\(harness.id()) addr=127.0.0.1:1 "))
         #expect(try harness.call("CLIENT", "LIST").contains(" name=me "))
         #expect(try harness.call("CLIENT", "SETNAME", "a b").hasPrefix("-ERR Client names cannot contain spaces"))
     }
@@ -464,7 +465,8 @@ import Testing
         let other = try harness.connect()
         func line() throws -> String {
             let list = try harness.call("CLIENT", "LIST")
-            return list.split(separator: "\n").first { $0.hasPrefix("id=2 ") }.map(String.init) ?? ""
+            let start = "id=\(try harness.id(of: other)) "
+            return list.split(separator: "\n").first { $0.hasPrefix(start) }.map(String.init) ?? ""
         }
         #expect(try line().contains(" cmd=NULL "))
         _ = try harness.send(encode(["SET", "a", "1"]), on: other)

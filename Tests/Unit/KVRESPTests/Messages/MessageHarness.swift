@@ -43,10 +43,11 @@ extension RESPHarness {
     var hub: MessageHub { service.hub }
 
     /// Reports events as a group's leader would.
-    func report(_ event: KeyEvent, _ names: String..., in database: Database = .first) {
+    func report(_ event: KeyEvent, _ names: String..., in database: Database = .first, by writer: WordClient? = nil) {
         var events = KeyEvents()
         for name in names { database.stored(name.utf8).withUnsafeBytes { events.append(event, $0) } }
-        hub.report(events)
+        guard let writer else { return hub.report(events) }
+        hub.invalidate(after: [(events, try? writer.connection.session.writers(of: 0))])
     }
 }
 

@@ -46,19 +46,17 @@ import Testing
         #expect(try client.ask("\(Self.read) 0 {a}k") == "v")
     }
 
-    @Test func `NOLOOP skips the write of a script at this node, but not the next write`() throws {
-        try client.ask("CLIENT TRACKING ON NOLOOP; GET a; EVAL redis.call('SET',KEYS[1],1) 1 a")
-        harness.report(.set, "a")
+    @Test(arguments: [false, true]) func `NOLOOP skips only the script's own change of a key that it has read`(
+        hasOtherWriter: Bool
+    ) throws {
+        try client.ask("CLIENT TRACKING ON NOLOOP")
+        harness.service.hold()
+        try client.ask("MULTI; \(Self.read) 0 {a}k; EXEC")
+        if hasOtherWriter { harness.report(.set, "{a}k") }
+        harness.report(.expire, "{a}k", by: client)
         #expect(try client.heard() == "")
-        harness.report(.set, "a")
-        #expect(try client.heard() == ">2 invalidate *1 a")
-    }
-
-    @Test func `NOLOOP expects one event of a script that had to begin again`() throws {
-        // The first run assumes that the undeclared key is absent, so its transaction fails.
-        try client.ask("CLIENT TRACKING ON NOLOOP; GET {a}k; EVAL redis.call('SET','{a}k',1) 1 a")
-        harness.report(.set, "{a}k", "{a}k")
-        #expect(try client.heard() == ">2 invalidate *1 {a}k")
+        harness.service.release()
+        #expect(try client.heard() == (hasOtherWriter ? "*1 v >2 invalidate *1 {a}k" : "*1 v"))
     }
 
     @Test func `OPTIN applies to scripts`() throws {

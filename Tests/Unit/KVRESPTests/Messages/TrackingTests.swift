@@ -59,8 +59,9 @@ import Testing
         harness.service.hold()
         try client.ask("GET a")
         let connection = try client.connection
-        let many = Array(repeating: Invalidation.keys([[1]]), count: Tracking.redirectedInvalidationsMax + 1)
-        connection.session.tracking.send(many, of: try #require(connection.session.tracking.tracker))
+        let many = Array(repeating: Invalidation.keys([[1]]), count: InvalidationDelivery.waitingMax + 1)
+        let tracker = try #require(connection.session.tracking.tracker)
+        InvalidationDelivery(session: connection.session, tracker: tracker).send(many)
         harness.service.release()
         _ = try client.heard()
         #expect(try target.heard() == ">2 invalidate _")
@@ -119,35 +120,26 @@ import Testing
     }
 
     @Test func `NOLOOP skips the client's own write, but not another's`() throws {
-        let client = try tracking("NOLOOP")
-        try client.ask("GET a; SET a 1")
-        harness.report(.set, "a")
+        let (client, other) = (try tracking("NOLOOP"), try tracking("NOLOOP"))
+        try client.ask("GET a")
+        harness.report(.set, "a", by: client)
         #expect(try client.heard() == "")
-        harness.report(.set, "a")
+        harness.report(.set, "a", by: other)
         #expect(try client.heard() == ">2 invalidate *1 a")
     }
 
-    @Test func `NOLOOP makes up for an event that it skipped before its own write failed`() throws {
-        let client = try tracking("NOLOOP")
-        try client.ask("SET a text; GET a")
-        harness.report(.set, "a")
-        _ = try client.heard()
+    @Test func `the reply to a write brings its invalidation, although that waits for a later command`() throws {
+        let client = try tracking()
+        try client.ask("GET a")
         harness.service.hold()
-        try client.ask("INCR a")
+        try client.ask("SET a 1; GET a")
         harness.report(.set, "a")
         #expect(try client.heard() == "")
         harness.service.release()
-        #expect(try client.heard().hasSuffix("out of range >2 invalidate *1 a"))
-    }
-
-    @Test func `NOLOOP expects no event of a long MSET that was refused`() throws {
-        let client = try tracking("NOLOOP")
-        try client.ask("GET k0")
-        let value = String(repeating: "v", count: 1_000)
-        let many = encode(["MSET"] + (0..<20_000).flatMap { ["k\($0)", value] })
-        #expect(try harness.send(many, on: client.channel).hasPrefix("-ERR"))
-        harness.report(.set, "k0")
-        #expect(try client.heard() == ">2 invalidate *1 k0")
+        harness.service.hold()
+        #expect(try client.heard() == "+OK >2 invalidate *1 a")
+        harness.service.release()
+        #expect(try client.heard() == "1 >2 invalidate *1 a")
     }
 
     @Test func `keys beyond the limits are invalidated and forgotten`() throws {

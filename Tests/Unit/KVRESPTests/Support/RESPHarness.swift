@@ -47,6 +47,9 @@ final class RESPHarness {
         return channel
     }
 
+    /// The id of a client, by default of the first.
+    func id(of other: EmbeddedChannel? = nil) throws -> UInt64 { try (other ?? channel).connection().session.info.id }
+
     /// Connects another client.
     func connect() throws -> EmbeddedChannel { try Self.connect(to: server) }
 

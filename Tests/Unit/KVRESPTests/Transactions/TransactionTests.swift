@@ -363,8 +363,8 @@ private func last(_ harness: RESPHarness, _ lines: String...) throws -> String {
     @Test func `a client can be killed`() throws {
         let harness = try RESPHarness()
         #expect(try last(harness, "CLIENT KILL ID 77") == ":0\r\n")
-        #expect(try last(harness, "CLIENT KILL ID 1") == ":0\r\n")
-        #expect(try last(harness, "CLIENT KILL ID 1 SKIPME no") == ":1\r\n")
+        #expect(try last(harness, "CLIENT KILL ID \(harness.id())") == ":0\r\n")
+        #expect(try last(harness, "CLIENT KILL ID \(harness.id()) SKIPME no") == ":1\r\n")
         #expect(!harness.channel.isActive)
     }
 }

@@ -101,6 +101,18 @@ private func commands(_ payload: [UInt8]) throws -> [EntryCommand] {
     #expect(read.bytes.starts(with: batch.bytes))
 }
 
+@Test func `the writers of a forwarded request belong to that request alone`() throws {
+    var (payload, read) = ([UInt8](), RequestBatch())
+    let (batch, writer) = (mixedBatch(), Writer(node: NodeID(2), client: 1 << 52))
+    let sent = [nil, Writers(sole: writer), nil, Writers(byKey: [[1, 2]: writer], waitingNodes: [NodeID(3)]), nil]
+    for (item, writers) in zip(batch.items, sent) {
+        ProxyFormat.append(item, of: batch, writers: writers, to: &payload)
+    }
+    let connections = try payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &read) }
+    #expect(read.items.map { connections.writers(of: $0.tag) } == sent)
+    #expect(read.bytes == batch.bytes)
+}
+
 @Test func `a peer cannot submit internal operations or join nothing`() {
     var builder = EntryBuilder()
     builder.appendAdvanceTime(shard: ShardID(0), epoch: Epoch(1))

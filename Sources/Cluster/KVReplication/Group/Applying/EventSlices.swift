@@ -32,17 +32,23 @@ extension GroupReplica {
     private static let slicePauseNanoseconds: UInt64 = 100_000
 
     /// Reports an applied entry's events; if they are many, later entries wait until all are reported.
-    func report(_ events: KeyEvents) {
-        guard events.bytes.count <= EventSlices.bytesMax else { return block { report(EventSlices(events), then: $0) } }
-        observer?.keysChanged(self, events)
+    func report(_ events: KeyEvents, toTrackers: Bool) {
+        guard events.bytes.count <= EventSlices.bytesMax else {
+            return block { report(EventSlices(events), toTrackers: toTrackers, then: $0) }
+        }
+        observer?.keysChanged(self, events, toTrackers: toTrackers)
     }
 
-    private func report(_ slices: EventSlices, then resume: @escaping @Sendable ((any Error)?) -> Void) {
+    private func report(
+        _ slices: EventSlices,
+        toTrackers: Bool,
+        then resume: @escaping @Sendable ((any Error)?) -> Void
+    ) {
         _ = host.home.schedule(afterNanoseconds: Self.slicePauseNanoseconds) { [weak self] in
             var slices = slices
             guard let self, let slice = slices.next() else { return resume(nil) }
-            observer?.keysChanged(self, slice)
-            report(slices, then: resume)
+            observer?.keysChanged(self, slice, toTrackers: toTrackers)
+            report(slices, toTrackers: toTrackers, then: resume)
         }
     }
 }

@@ -117,6 +117,8 @@ extension GroupReplica {
         let shift = origins.isEmpty ? MomentShift(milliseconds: 0) : momentShift
         let demand = shards?.demandAhead ?? eventDemand
         shards?.record(demand)
+        let mayHaveWriters = !origins.isEmpty && (!demand.isEmpty || core.role != .leader)
+        let toTrackers = !mayHaveWriters || !reportChangesEarly(of: entry, origins, demand)
         let transactions = shift.milliseconds > 0 ? transactions(in: entry) : []
         do {
             let outcome = try machine.apply(entry, wantsReplies: !origins.isEmpty) { position, reply in
@@ -152,7 +154,9 @@ extension GroupReplica {
         }
         host.expiredKeys += shards?.expiredCount ?? 0
         host.evictedKeys += shards?.evictedCount ?? 0
-        if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty { report(events) }
+        if !demand.isEmpty, let events = shards?.takeEvents(), !events.isEmpty {
+            report(events, toTrackers: toTrackers)
+        }
         return true
     }
 

@@ -116,6 +116,10 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// Returns the keys that were written in a shard since the last call.
     func takeChangedKeys(of shard: ShardID) -> ChangedKeys? { applier[shard]?.takeChangedKeys() }
 
+    var eventByteCount: Int { applier.eventByteCount }
+
+    func events(withWriters writers: (Int?) -> Writers?) -> [WrittenEvents] { applier.events(withWriters: writers) }
+
     func takeEvents() -> KeyEvents { applier.takeEvents() }
 
     /// Takes the parts of the long string that a read in the last entry has opened.
@@ -221,6 +225,12 @@ package final class ShardGroupMachine: GroupStateMachine {
     /// The next call of `apply` delivers the entry's replies and returns its outcome.
     func applyAhead(_ entry: Entry, wantsReplies: Bool) {
         ahead = (entry.index, Result { () throws(ApplyError) in try applier.apply(entry, wantsReplies: wantsReplies) })
+    }
+
+    /// Applies an entry with callers ahead, unless that has been tried; false if it is blocked or has failed.
+    func isAppliedAhead(_ entry: Entry) -> Bool {
+        if ahead == nil { applyAhead(entry, wantsReplies: true) }
+        return if case .success(.applied) = ahead?.outcome { true } else { false }
     }
 
     /// The kinds of key events that `applyAhead` recorded; nil if no entry was applied ahead.

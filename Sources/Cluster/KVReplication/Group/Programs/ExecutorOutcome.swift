@@ -58,8 +58,12 @@ struct ExecutorOutcome {
 /// Keeps a round's outcomes until its entry is applied; a tag is an outcome's position.
 final class HeldAnswers: ReplySink {
     private let outcomes: [ExecutorOutcome]
+    /// The tracking clients behind all of the round's writes.
+    let writers: Writers?
 
-    init(_ outcomes: [ExecutorOutcome]) { self.outcomes = outcomes }
+    init(_ outcomes: [ExecutorOutcome], writers: Writers?) { (self.outcomes, self.writers) = (outcomes, writers) }
+
+    func writers(of tag: UInt64) -> Writers? { writers }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) { outcomes[Int(tag)].deliver(after: reply) }
 }

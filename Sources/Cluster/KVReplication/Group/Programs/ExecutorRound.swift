@@ -47,6 +47,10 @@ final class ExecutorRound: @unchecked Sendable {
     private(set) var mustRunAgain = false
     /// Whether a decision has overtaken the round; nil once the worker has ended.
     private let isOvertaken = Mutex<Bool?>(false)
+    /// The tracking client behind each program, and then behind each plain write; set together with `ledger`.
+    private var clients: [Writers?] = []
+    private var ledger: WriterLedger?
+    private var writers: Writers?
     private let millisecondsAhead: UInt64
     private let shortage: DiskShortage?
 
@@ -75,6 +79,14 @@ final class ExecutorRound: @unchecked Sendable {
     var stamp: EntryStamp { trial.stamp }
     /// The index that the round's next entry must get.
     var nextIndex: LogIndex { (parted?.nextIndex ?? stamp.index) + overtakenCount }
+
+    /// Chooses the keyspace events of the round, before it runs.
+    func recordEvents(_ demand: EventDemand) {
+        trial.recordEvents(demand)
+        guard !demand.isEmpty else { return }
+        clients = programs.map(\.origin.writers) + (plainWrites?.origins.map(\.writers) ?? [])
+        ledger = WriterLedger(for: clients)
+    }
 
     /// Tells the worker that a decision is logged ahead of the round; returns false if it is too late for that.
     func admitOvertaking() -> Bool {
@@ -107,13 +119,25 @@ final class ExecutorRound: @unchecked Sendable {
         trial.dropAppliedRows()
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
         runPrograms(runner, clock, until: end, plantedBugs: plantedBugs)
+        let writeCount = trial.writes.count
         // Behind a slow program, the plain writes may be about to time out, which would void the round.
         if let plainWrites, hasRoom, clock.monotonicNanoseconds < end + Self.nanosecondsMax,
             let answers = plainWrites.entry.payload.withUnsafeBytes({ trial.run(plainWrites: $0) })
         {
             plainOutcomes = zip(answers, plainWrites.origins).map { ExecutorOutcome(ofPlainWrite: $0, origin: $1) }
+            if ledger != nil { noteWriters(of: plainWrites, trial.writes[writeCount...]) }
         }
+        if ledger != nil { writers = ledger.take()?.result }
         endRun()
+    }
+
+    /// `writes` has those of the batch's commands that have changed something.
+    private func noteWriters(of batch: Proposals.Filling, _ writes: ArraySlice<GroupTrial<Tablet>.Write>) {
+        var rest = writes
+        batch.entry.payload.forEachCommand { command, request in
+            guard rest.first?.request.elementsEqual(request) == true else { return }
+            ledger?.add(rest.removeFirst().request, of: clients[programs.count + Int(command.ordinal)])
+        }
     }
 
     private var hasRoom: Bool { !trial.needsParts && Limit.executorRoundBytes.admits(trial.writtenBytes + 1) }
@@ -145,6 +169,9 @@ final class ExecutorRound: @unchecked Sendable {
                 )
             )
             if case .failure(let error) = answer, let bytes = error.refusedStringBytes { refusedStringBytes = bytes }
+            if ledger != nil {
+                for write in trial.writes[writeCount...] { ledger?.add(write.request, of: clients[position]) }
+            }
             if trial.spansSlots { spanningCount += 1 }
             if trial.needsParts { parted = trial.takeParts() }
             guard hasRoom, clock.monotonicNanoseconds < end else { return }
@@ -158,7 +185,7 @@ final class ExecutorRound: @unchecked Sendable {
         var filled = Proposals.Filling()
         filled.entry.reserveCapacity(min(trial.writtenBytes, Self.bytesMax) + 16 * outcomes.count)
         filled.origins.reserveCapacity(outcomes.count)
-        let answers = HeldAnswers(hasRunPlainWrites ? outcomes + plainOutcomes : outcomes)
+        let answers = HeldAnswers(hasRunPlainWrites ? outcomes + plainOutcomes : outcomes, writers: writers)
         for position in outcomes.indices where outcomes[position].isFinal {
             filled.entry.appendAdvanceTime(shard: programs[position].shard, epoch: programs[position].epoch)
             let deadline = programs[position].origin.deadline

@@ -67,7 +67,7 @@ extension LeaderTerm {
             shortage: group.diskShortage
         )
         group.executorWorker.round = round
-        round.trial.recordEvents(group.eventDemand)
+        round.recordEvents(group.eventDemand)
         let (host, bugs) = (group.host, group.settings.plantedBugs)
         round.began = host.clock.monotonicNanoseconds
         host.readers.submit { [weak group, home = host.home, clock = host.clock, runner = host.programRunner] in

@@ -21,6 +21,9 @@ package struct Origin: Sendable {
     /// The connection whose earlier writes this write must not overtake.
     package var connection: UInt32? { sink.connection(of: tag) }
 
+    /// The tracking clients behind this write.
+    package var writers: Writers? { sink.writers(of: tag) }
+
     /// The pipeline whose earlier reads this read should not overtake.
     package var pipeline: UInt32? { sink.pipelineNumber(of: tag) }
 

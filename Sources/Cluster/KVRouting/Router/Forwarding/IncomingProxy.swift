@@ -1,4 +1,5 @@
 import KVBase
+import KVNodeCore
 import KVReplication
 import KVRequests
 import KVTransport
@@ -64,13 +65,29 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     }
 
     func complete(_ tag: UInt64, _ reply: borrowing Reply) {
+        if let writers = connections.writers(of: tag), holds(reply, tag: tag, for: writers) { return }
+        add(reply, tag: tag)
+    }
+
+    /// Sends the reply to a tracking client's write after the invalidations; false if the reply need not wait.
+    @inline(never)
+    private func holds(_ reply: borrowing Reply, tag: UInt64, for writers: Writers) -> Bool {
+        guard reply.outcome != .failed, !writers.waitingNodes.isEmpty, let core = longForwarding?.core else {
+            return false
+        }
+        let held = OwnedReply(copying: reply)
+        core.afterInvalidations(for: writers) { [self] in held.lend { add($0, tag: tag) } }
+        return true
+    }
+
+    private func add(_ reply: borrowing Reply, tag: UInt64) {
         if !reservations.isEmpty { reservations[tag] = nil }
         if reply.outcome == .failed, let error = reply.error { noteFailure(of: tag, error) }
         if let handle = reply.handle { longForwarding?.lease(handle, to: from) }
         if !Limit.pushedReplyBytes.admits(reply.value?.count ?? 0, under: pushedBytesMax),
             let announcement = announce(reply, tag: tag)
         {
-            return complete(tag, announcement)
+            return add(announcement, tag: tag)
         }
         let start = encoded.count
         ProxyFormat.append(reply, tag: tag, to: &encoded)
@@ -127,9 +144,11 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
     }
 
     func connection(of tag: UInt64) -> UInt32? {
-        // Each node counts its connections from 1, so spread the nodes over the range.
+        // The nodes number their connections alike, so spread the nodes over the range.
         connections[tag].map { max(1, $0 &+ UInt32(truncatingIfNeeded: from.rawValue) &* 0x9e37_79b1) }
     }
+
+    func writers(of tag: UInt64) -> Writers? { connections.writers(of: tag) }
 
     func pipelineNumber(of tag: UInt64) -> UInt32? { connections.isNamed(by: tag) ? connection(of: tag) : nil }
 

@@ -33,6 +33,7 @@ package struct LongForwarding: Sendable {
     /// This is twice the limit for clients, because the requests of a transaction may repeat their keys.
     private var bytesMax: Int { 2 * max(router.core.settings.group.atomicLimits.bytesMax, Limits.batchBytesMax) }
 
+    var core: NodeCore { router.core }
     private var answers: OpenAnswers { router.core.host.answers }
 
     // MARK: Requests
@@ -48,7 +49,8 @@ package struct LongForwarding: Sendable {
         guard answers.hasRoom(in: .transfers) else { return origin.fail(Self.busy) }
         var (batch, payload) = (RequestBatch(), [UInt8]())
         batch.append(bytes, like: item, tag: 0, joinsPrevious: false)
-        ProxyFormat.append(batch.items[0], of: batch, to: &payload)
+        let writers = core.understandsWriters(leader) ? origin.writers : nil
+        ProxyFormat.append(batch.items[0], of: batch, writers: writers, to: &payload)
         let handle = answers.open(message: payload, in: .transfers)
         let message = LongMessage(id: handle.id, byteCount: payload.count)
         router.core.calls.call(leader, .longRequest, message.encoded(offset: message.byteCount)) {
@@ -97,16 +99,24 @@ package struct LongForwarding: Sendable {
 
     private func route(_ payload: [UInt8], for sink: any ReplySink) {
         var batch = RequestBatch()
-        let decoded: Void? = try? payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &batch) }
-        guard decoded != nil, batch.items.count == 1 else {
+        let connections = try? payload.withUnsafeBytes { try ProxyFormat.decodeRequests($0, into: &batch) }
+        guard let connections, batch.items.count == 1 else {
             return sink.complete(0, .failed(ServiceError(.internalError, "a long request cannot be decoded")))
         }
+        let sink = connections.writers(of: 0).map { holding(sink, for: $0) } ?? sink
         var item = batch.items[0]
         item.isForwarded = true
         let deadline = router.core.requestDeadline
         let origin = Origin(sink: sink, tag: 0, deadline: deadline, arrival: router.takeArrivals(1))
         SharedBytes.lend(batch.bytes) { router.route($0, item: item, origin: origin) }
         router.core.turnEnd.ask()
+    }
+
+    private func holding(_ sink: any ReplySink, for writers: Writers) -> any ReplySink {
+        CallbackSink(writers: writers) { reply in
+            let held = OwnedReply(copying: reply)
+            core.afterInvalidations(for: writers) { held.lend { sink.complete(0, $0) } }
+        }
     }
 
     // MARK: Replies

@@ -22,7 +22,7 @@ struct OutgoingProxies {
             (self.target, self.group, self.deadline) = (target, group, deadline)
         }
 
-        fileprivate func payload(namingConnections: Bool) -> [UInt8] {
+        fileprivate func payload(namingConnections: Bool, namingWriters: Bool) -> [UInt8] {
             var (payload, last) = ([UInt8](), UInt32(0))
             payload.reserveCapacity(requests.bytes.count + origins.count * ProxyFormat.overheadBytesMax)
             for (position, item) in requests.items.enumerated() {
@@ -33,7 +33,13 @@ struct OutgoingProxies {
                     continue
                 }
                 let connection = namingConnections && item.isWrite ? origins[position]?.connection ?? 0 : last
-                ProxyFormat.append(item, of: requests, connection: connection == last ? nil : connection, to: &payload)
+                ProxyFormat.append(
+                    item,
+                    of: requests,
+                    connection: connection == last ? nil : connection,
+                    writers: namingWriters && item.isWrite ? origins[position]?.writers : nil,
+                    to: &payload
+                )
                 last = connection
             }
             return payload
@@ -184,10 +190,11 @@ struct OutgoingProxies {
     /// Turns the pending batches into messages, and marks the batches as sent.
     ///
     /// The `leader` closure must return a group's current leader. `ordersWrites` says whether a node supports
-    /// `FeatureLevel.orderedWrites`.
+    /// `FeatureLevel.orderedWrites`, and `takesWriters` whether it needs and understands `Writers`.
     mutating func takeFilled(
         _ leader: (GroupID) -> NodeID?,
-        ordersWrites: (NodeID) -> Bool = { _ in false }
+        ordersWrites: (NodeID) -> Bool = { _ in false },
+        takesWriters: (NodeID) -> Bool = { _ in false }
     ) -> [(NodeID, ProxiedRequests)] {
         guard !filling.isEmpty else { return [] }
         let leaving = full + filling.values.sorted { ($0.target, $0.group) < ($1.target, $1.group) }
@@ -197,7 +204,10 @@ struct OutgoingProxies {
             lastID &+= 1
             sent[lastID] = batch
             if batch.target != leader(batch.group), outdated.insert(lastID).inserted { noteOutdated(batch, by: 1) }
-            let payload = batch.payload(namingConnections: ordersWrites(batch.target))
+            let payload = batch.payload(
+                namingConnections: ordersWrites(batch.target),
+                namingWriters: takesWriters(batch.target)
+            )
             return (batch.target, ProxiedRequests(id: lastID, group: batch.group, payload: payload))
         }
     }

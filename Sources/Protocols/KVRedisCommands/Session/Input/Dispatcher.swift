@@ -78,7 +78,7 @@ struct Dispatcher: SessionPart {
         if session.subscriber.isListening { session.tracking.trackReads(index, arguments) }
         do throws(RESPError) {
             try session.databases.invoke(index, arguments)
-            if session.subscriber.isListening { session.tracking.trackWrites(index, arguments) }
+            if session.subscriber.isListening { session.tracking.trackWrites(index) }
         } catch {
             session.writeGuard.noteRefusal(of: index, arguments, with: error)
             session.destination.replyError(error.text)

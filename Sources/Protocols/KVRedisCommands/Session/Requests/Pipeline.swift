@@ -360,12 +360,8 @@ struct Pipeline: SessionPart {
     private func mayDispatchEarly(_ entry: CommandTable.Entry, _ arguments: Arguments) -> Bool {
         let isExec = self.isExec(entry, arguments)
         guard entry.mayBeDispatchedEarly || isExec, !session.uploads.areHeld else { return false }
-        // A client's own messages precede later replies, and NOLOOP expects a write's events once it is dispatched.
-        if session.subscriber.isListening,
-            entry.flags.contains(.publishes) || session.tracking.tracker?.options.skipsOwnWrites == true
-        {
-            return false
-        }
+        // A client's own messages precede later replies.
+        if session.subscriber.isListening, entry.flags.contains(.publishes) { return false }
         let bytes = isExec ? session.transaction.byteCount : arguments.ranges.reduce(0) { $0 + $1.count }
         return hasRoom(forWaitingBytes: bytes)
     }
@@ -416,7 +412,11 @@ struct Pipeline: SessionPart {
         bytesMax: Int = .max,
         _ next: @escaping @Sendable (Result<[OwnedReply], ServiceError>) -> Void
     ) {
-        let sink = GatheringSink(count: batch.items.count, bytesMax: bytesMax) {
+        let sink = GatheringSink(
+            count: batch.items.count,
+            bytesMax: bytesMax,
+            writers: session.tracking.tracker?.writers
+        ) {
             [shared, eventLoop = loop.eventLoop] results in
             let replies = Result { () throws(ServiceError) in
                 try results.map { one throws(ServiceError) in try one.get() }
