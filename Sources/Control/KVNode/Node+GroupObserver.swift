@@ -176,11 +176,6 @@ extension Node: GroupObserver {
         requests.router.admitsReply(of: bytes, to: request, origin)
     }
 
-    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {
-        assert(core.home.isCurrentOrIdle)
-        requests.waitServer.collectionWriteQueued(bytes, isAlone: isAlone)
-    }
-
     package func historyChanged(_ group: GroupReplica) { requests.changeReader.historyChanged(group) }
 
     package func etcdChanged() { requests.keyspaces.keepers.wakeWaiters() }

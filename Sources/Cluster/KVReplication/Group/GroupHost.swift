@@ -75,6 +75,12 @@ package final class GroupHost: @unchecked Sendable {
     /// Runs the programs that clients send to this node's leaders.
     package var programRunner: (any ProgramRunner)?
 
+    /// Runs the actions of a committed program, and calls `answer` once its messages have reached the other nodes.
+    package var answerAfter: (_ actions: [@Sendable () -> Void], _ answer: @escaping @Sendable () -> Void) -> Void = {
+        for action in $0 { action() }
+        $1()
+    }
+
     /// Nil unless this node is in the standby.
     package var applyGate: (any ApplyGate)?
 
@@ -83,6 +89,8 @@ package final class GroupHost: @unchecked Sendable {
 
     /// Whether any client is blocked on a group that this node leads.
     package var hasWaiters = false
+    /// The queues of those clients.
+    package var waitingClients: (any WaitingClients)?
     /// Whether replicas call `historyChanged`; true if the change history has ever been enabled in the cluster.
     package var reportsHistory = false
     private var work: [NodeLogWork] = []
@@ -192,10 +200,6 @@ package protocol GroupObserver: AnyObject {
     func requestLongStrings(toHold bytes: Int)
     /// The leader executor ran `count` requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
-    /// Called after a write to a collection is queued, but only if some client is waiting in a blocking command.
-    ///
-    /// The observer may respond by queuing further writes. `isAlone` says that the group has no other unapplied write.
-    func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool)
     /// The kinds of key events that leaders must record.
     var eventDemand: EventDemand { get }
     /// Called after the leader has applied an entry that produced these events, and has answered the entry's requests.

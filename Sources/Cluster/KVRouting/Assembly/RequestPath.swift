@@ -1,4 +1,5 @@
 package import KVNodeCore
+import KVReplication
 
 /// Builds and holds the components that serve clients' requests.
 ///
@@ -47,6 +48,7 @@ package struct RequestPath {
         contactWatch = ContactWatch(core, waits, changeServer)
         scans = Scans(core, memory, router)
         messageLinks = MessageLinks(core.messages, home: core.home)
+        core.host.answerAfter = { [weak core] in core?.answer(after: $0, $1) }
         messageRelay = MessageRelay(core, messageLinks)
         keyspaces = Keyspaces(core, router, services)
         sessionKeeper = SessionKeeper(core, router)

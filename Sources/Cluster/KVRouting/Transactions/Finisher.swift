@@ -18,13 +18,14 @@ final class Finisher {
         ///
         /// Answering as soon as the round is decided would save a commit, but a scan could then miss an acknowledged
         /// write.
-        func sendReady() {
+        func sendReady(on core: NodeCore) {
             waiting.removeAll { origin, outcome in
                 guard outcome.shards.isDisjoint(with: unfinished) else { return false }
-                for action in outcome.actions { action() }
-                switch outcome.answer {
-                case .success(let reply): reply.lend(origin.complete)
-                case .failure(let error): origin.fail(error)
+                core.answer(after: outcome.actions) { [answer = outcome.answer] in
+                    switch answer {
+                    case .success(let reply): reply.lend(origin.complete)
+                    case .failure(let error): origin.fail(error)
+                    }
                 }
                 return true
             }
@@ -60,11 +61,11 @@ final class Finisher {
             let writers = result.writers[share.shard].map(withoutStandby)
             finish(round.id, share.writes, in: share.shard, writers: writers) { [core] in
                 core.afterInvalidations(for: writers) {
-                    if answers.unfinished.remove(share.shard) != nil { answers.sendReady() }
+                    if answers.unfinished.remove(share.shard) != nil { answers.sendReady(on: core) }
                 }
             }
         }
-        answers.sendReady()
+        answers.sendReady(on: core)
     }
 
     /// A round's jobs are answered together, and the main site's clients must not wait for the standby.

@@ -35,6 +35,8 @@ final class BlockedClient: @unchecked Sendable {
     private var overload: (error: ServiceError, since: UInt64)?
     /// The step of the session in which the keys' elements were last counted.
     private var countingStep: UInt64?
+    /// The read of all streams of an XREADGROUP; if they are in several groups, it replaces the read of a single one.
+    private lazy var jointTake = request.sources[0].consumes ? request.sources.jointStreamRead : nil
 
     init(_ request: BlockingRequest, at waits: Waits, since: UInt64, _ completion: @escaping Completion) {
         (self.request, self.waits, self.since, self.completion, claim) = (
@@ -105,6 +107,7 @@ final class BlockedClient: @unchecked Sendable {
         guard first.sources.count < request.sources.count else {
             return take(from: first, mayHold: true) { $0.now >= $0.deadline ? $0.finish(.success(nil)) : $0.sweep() }
         }
+        guard jointTake == nil else { return count(KeyChoice(keyCount: request.sources.count)) }
         take(from: first, mayHold: false) { $0.count(KeyChoice(keyCount: $0.request.sources.count)) }
     }
 
@@ -122,7 +125,8 @@ final class BlockedClient: @unchecked Sendable {
     }
 
     private func take(fromFirstOf positions: ArraySlice<Int>) {
-        guard let source = positions.first.map({ request.sources[$0] }) else { return awaitSignal() }
+        guard var source = positions.first.map({ request.sources[$0] }) else { return awaitSignal() }
+        if let jointTake { source.take = jointTake }
         take(from: (waits.core.cluster.group(of: source.key), [source]), mayHold: false) {
             $0.take(fromFirstOf: positions.dropFirst())
         }
@@ -150,7 +154,7 @@ final class BlockedClient: @unchecked Sendable {
 
     /// Pops from the group that has signalled, or from an earlier key of another group.
     private func follow(signalOf part: Part) {
-        guard !request.sources.starts(with: part.sources) else {
+        guard !request.sources.starts(with: part.sources) || jointTake != nil else {
             return take(from: part, mayHold: false) { $0.awaitSignal() }
         }
         let last = request.sources.lastIndex { $0 == part.sources.last } ?? request.sources.count - 1
@@ -253,7 +257,7 @@ final class BlockedClient: @unchecked Sendable {
         session.beginStep()
         var (batch, asked) = (RequestBatch(), Set<Int>())
         let isByShard = waits.core.settings.plantedBugs.contains(.settlesByShard)
-        for slot in sources.map({ Slot(key: $0.key) }) {
+        for slot in sources.map(\.takeSlot) {
             let place = isByShard ? Int(waits.core.cluster.shardMap.shard(of: slot).rawValue) : Int(slot.rawValue)
             guard asked.insert(place).inserted else { continue }
             batch.settle(claim, as: Reply(.absent), in: slot, tag: UInt64(batch.items.count))
@@ -304,12 +308,12 @@ final class BlockedClient: @unchecked Sendable {
     /// element, and every attempt to move it would fail.
     private var isStuckAcrossGroups: Bool {
         now > deadline && now - deadline >= waits.core.settings.leaderWaitNanoseconds
-            && waits.core.cluster.spansGroups(take: request.sources[0].take)
+            && waits.core.cluster.spansGroups(take: jointTake ?? request.sources[0].take)
     }
 
     private static let stuck = ServiceError(
         .noLeader,
-        "the element cannot be moved to the destination's group, so nothing was done; try again, or see 'kvctl status'"
+        "a group of the command's keys does not answer, so nothing was done; try again, or see 'kvctl status'"
     )
 
     /// Ends the wait without finding out whether an element was popped.

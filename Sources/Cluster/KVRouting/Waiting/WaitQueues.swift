@@ -13,6 +13,9 @@ import KVRequests
 ///    └──▶ yielding ── earlier waiters left some ─┘
 /// ```
 ///
+/// The leader executor serves most waiters itself, right after the write that fills their key. It *reserves* such a
+/// waiter, which then leaves its queues, and is either `taken` or released.
+///
 /// A waiter joins its queues before its keys are read, and every later change to a key triggers another read. So no
 /// push can be missed.
 ///
@@ -57,6 +60,8 @@ struct WaitQueues {
         /// The waiter's first key with elements has only enough for earlier waiters.
         case yielding(source: Int)
         case taking(source: Int)
+        /// The leader executor is serving the waiter, which is in no queue meanwhile.
+        case reserved
         /// The waiter was answered, but keeps its queue position until its next `WaitOrder` arrives.
         case expected
     }
@@ -74,8 +79,10 @@ struct WaitQueues {
         var foundSource = Int.max
         /// How many of the sources, from the first on, have been found empty.
         var emptyCount = 0
-        /// Whether the waiter's pop was queued behind a push that is not applied yet.
-        var isEarly = false
+        /// Whether the leader executor can run the waiter's command.
+        let isOfOneGroup: Bool
+        /// Whether the first look waits until older waiters have had time to arrive from the former leader.
+        var isGathered = false
         /// The answer to give if the read or pop in progress finds nothing.
         ///
         /// It is set only if the wait was ended while that operation was running.
@@ -85,6 +92,13 @@ struct WaitQueues {
         /// Whether the order may time out; the client's node otherwise concludes that all its keys were empty.
         var mayTimeOut: Bool {
             emptyCount == order.sources.count || !order.flags.isDisjoint(with: [.signals, .isRenewed])
+        }
+
+        var mayBeReserved: Bool {
+            switch state {
+            case .looking, .waiting, .yielding: isOfOneGroup && !isGathered
+            case .taking, .reserved, .expected: false
+            }
         }
 
         /// Whether the waiter is idle, and knows of no element in an earlier source.
@@ -163,7 +177,7 @@ struct WaitQueues {
     }
 
     /// Queues a blocked client's `WaitOrder`, replacing any earlier one from the same client for the same group.
-    mutating func add(_ order: WaitOrder, from node: NodeID) -> Ticket {
+    mutating func add(_ order: WaitOrder, from node: NodeID, spansGroups: Bool = false) -> Ticket {
         var order = order
         if let earlier = waiters[order.id] {
             if !order.flags.contains(.isFirst) { order.since = earlier.order.since }
@@ -174,10 +188,12 @@ struct WaitQueues {
         if order.flags.contains(.isFirst) { order.since = max(order.since, latestSince + 1) }
         latestSince = max(latestSince, order.since)
         lastNumber += 1
-        let waiter = Waiter(ticket: Ticket(id: order.id, number: lastNumber), node: node, order: order)
+        let (ticket, isOfOneGroup) = (
+            Ticket(id: order.id, number: lastNumber), !spansGroups && !order.flags.contains(.signals)
+        )
+        let waiter = Waiter(ticket: ticket, node: node, order: order, isOfOneGroup: isOfOneGroup)
         waiters[order.id] = waiter
-        let place = waiter.place
-        for source in order.sources { Self.insert(place, probe: source.probe, into: &queues[source.key, default: []]) }
+        join(waiter)
         effects.append(.look(waiter.ticket, order.sources))
         return waiter.ticket
     }
@@ -192,7 +208,8 @@ struct WaitQueues {
             let isRenewed = isTimeUp && waiter.order.flags.contains(.isRenewed)
             if isRenewed { expect(waiter, after: answer) } else { remove(waiter, .success(answer)) }
         case .looking where !isTimeUp: remove(waiter, .success(answer))
-        case .looking, .taking: if waiter.ending?.isTimeUp != false { waiters[ticket.id]?.ending = (answer, isTimeUp) }
+        case .looking, .taking, .reserved:
+            if waiter.ending?.isTimeUp != false { waiters[ticket.id]?.ending = (answer, isTimeUp) }
         }
     }
 
@@ -210,11 +227,56 @@ struct WaitQueues {
         waiters.values.filter { isWanted($0.order, $0.node) }.map(\.ticket).ordered { $0.id < $1.id }
     }
 
+    /// Keeps the leader executor from serving a waiter before its first look.
+    mutating func gather(_ ticket: Ticket) { if waiter(ticket) != nil { waiters[ticket.id]?.isGathered = true } }
+
+    // MARK: Reservations
+
+    /// Whether a waiter needs the next element of a key; if the key has elements, its waiters are being served anyway.
+    func isAwaited(_ key: [UInt8]) -> Bool { queues[key]?.contains { !$0.isFilled || $0.isProbing } == true }
+
+    func probes(of key: [UInt8]) -> [[UInt8]] { queues[key]?.map(\.probe) ?? [] }
+
+    /// Reserves the first waiter for which one of `count` elements is left; this causes no effect.
+    mutating func reserve(
+        in id: QueueID,
+        count: Int
+    ) -> (ticket: Ticket, order: WaitOrder, source: Int, claim: ClaimStamp?)? {
+        guard let waiter = firstToReserve(in: id, count: count),
+            let index = waiter.order.sources.firstIndex(where: { $0.queueID == id })
+        else { return nil }
+        waiters[waiter.ticket.id]?.state = .reserved
+        for source in waiter.order.sources { Self.remove(waiter.place, probe: source.probe, from: &queues[source.key]) }
+        return (waiter.ticket, waiter.order, index, claim(of: waiter))
+    }
+
+    private func firstToReserve(in id: QueueID, count: Int) -> Waiter? {
+        var left = count
+        for place in queue(id)?.places ?? [] {
+            guard left > 0 else { break }
+            guard let waiter = waiters[place.id] else { continue }
+            if waiter.mayBeReserved { return waiter }
+            if holdsElement(waiter, of: id) { left -= 1 }
+        }
+        return nil
+    }
+
+    /// Returns a reserved waiter to its places, because nothing was logged for it.
+    mutating func release(_ ticket: Ticket) {
+        guard let waiter = waiter(ticket), waiter.state == .reserved else { return }
+        if let ending = waiter.ending, !ending.isTimeUp { return remove(waiter, .success(ending.answer)) }
+        join(waiter)
+        // The result of an earlier look may still arrive, and lack the changes since then.
+        waiters[ticket.id]?.wasPassed = true
+        lookAgain(waiter, foundSource: .max)
+    }
+
     // MARK: Results
 
     /// Handles the element counts that were read for a new waiter's keys.
     mutating func looked(_ ticket: Ticket, _ counts: [Result<Int, ServiceError>]) {
         guard let waiter = waiter(ticket), waiter.state == .looking else { return }
+        waiters[ticket.id]?.isGathered = false
         // After the timeout, only a key that has never been empty prolongs the wait.
         let isOver = waiter.ending != nil && counts.dropFirst(waiter.emptyCount).allSatisfy { (try? $0.get()) == 0 }
         for (index, result) in counts.enumerated() where !isOver {
@@ -234,30 +296,6 @@ struct WaitQueues {
 
     mutating func keyChanged(_ key: [UInt8]) {
         for probe in queues[key]?.map(\.probe) ?? [] { probeSoon(QueueID(key: key, probe: probe)) }
-    }
-
-    /// Queues pops for the first waiters right behind a push, without waiting for the push to be applied.
-    ///
-    /// This is only an optimization. If the push fails, those waiters stay blocked. Any other waiters are served after
-    /// the push is applied. Set `isAlone` if the group has no other unapplied write, which could fill an earlier key.
-    mutating func pushQueued(to key: [UInt8], count: Int, countedBy command: CollectionCommand, isAlone: Bool) {
-        for queue in queues[key] ?? [] where CollectionCommand(ofProbe: queue.probe) == command {
-            var left = count
-            for place in queue.places.prefix(takersMax) {
-                guard left > 0, let waiter = waiters[place.id] else { break }
-                if case .taking = waiter.state { continue }
-                // Only a plain pop can be queued behind the push. A command that needs the leader executor would
-                // overtake the push.
-                guard !waiter.order.flags.contains(.signals),
-                    let source = waiter.order.sources.firstIndex(where: { $0.key == key && $0.probe == queue.probe }),
-                    waiter.accepts(source: source), source == 0 || isAlone && !mayHaveElement(waiter, before: source),
-                    waiter.order.sources[source].take.first == Operation.collectionWrite.rawValue
-                else { break }
-                serve(waiter, source: source)
-                waiters[place.id]?.isEarly = true
-                left -= 1
-            }
-        }
     }
 
     mutating func allKeysChanged() {
@@ -301,13 +339,18 @@ struct WaitQueues {
 
     /// Handles the reply to a waiter's command.
     mutating func taken(_ ticket: Ticket, _ result: Result<OwnedReply, ServiceError>) {
-        guard let waiter = waiter(ticket), case .taking(let source) = waiter.state else { return }
+        guard let waiter = waiter(ticket) else { return }
+        if case .taking(let source) = waiter.state {
+            if case .success(let reply) = result, reply.outcome != .absent, reply.isEmptyHanded {
+                return pass(waiter, empty: source)
+            }
+        } else if waiter.state != .reserved {
+            return
+        }
         switch result {
-        case .failure(let error) where error.code == .wrongType && waiter.isEarly: pass(waiter, empty: source)
         case .failure(let error): remove(waiter, error.isPassing ? .failure(error) : .success(.reply(result)))
         // The client's node has already cancelled this attempt.
         case .success(let reply) where reply.outcome == .absent: remove(waiter, .success(.nothing))
-        case .success(let reply) where reply.isEmptyHanded: pass(waiter, empty: source)
         case .success: remove(waiter, .success(.reply(result)))
         }
     }
@@ -378,7 +421,6 @@ struct WaitQueues {
 
     private mutating func lookAgain(_ waiter: Waiter, foundSource index: Int) {
         waiters[waiter.ticket.id]?.state = .looking
-        waiters[waiter.ticket.id]?.isEarly = false
         waiters[waiter.ticket.id]?.passedSource = .max
         waiters[waiter.ticket.id]?.foundSource = index
         effects.append(.look(waiter.ticket, waiter.order.sources))
@@ -386,10 +428,13 @@ struct WaitQueues {
 
     private mutating func serve(_ waiter: Waiter, source index: Int) {
         guard !waiter.order.flags.contains(.signals) else { return expect(waiter, after: .signal) }
-        let source = waiter.order.sources[index]
         waiters[waiter.ticket.id]?.state = .taking(source: index)
-        let isClaim = source.consumes && !plantedBugs.contains(.popsWithoutClaim)
-        effects.append(.take(waiter.ticket, source.take, isClaim ? waiter.order.claim : nil))
+        let take = waiter.order.sources.jointStreamRead ?? waiter.order.sources[index].take
+        effects.append(.take(waiter.ticket, take, claim(of: waiter)))
+    }
+
+    private func claim(of waiter: Waiter) -> ClaimStamp? {
+        waiter.order.sources[0].consumes && !plantedBugs.contains(.popsWithoutClaim) ? waiter.order.claim : nil
     }
 
     private mutating func wait(_ waiter: Waiter, probes: Bool) {
@@ -403,7 +448,6 @@ struct WaitQueues {
         waiters[waiter.ticket.id]?.wasPassed = false
         waiters[waiter.ticket.id]?.passedSource = .max
         waiters[waiter.ticket.id]?.foundSource = .max
-        waiters[waiter.ticket.id]?.isEarly = false
         if let ending = waiter.ending { end(waiter.ticket, with: ending.answer, isTimeUp: ending.isTimeUp) }
     }
 
@@ -430,6 +474,13 @@ struct WaitQueues {
     // MARK: Queues
 
     // A waiter may have hundreds of keys, so joining or leaving a queue hashes its key only once.
+
+    private mutating func join(_ waiter: Waiter) {
+        let place = waiter.place
+        for source in waiter.order.sources {
+            Self.insert(place, probe: source.probe, into: &queues[source.key, default: []])
+        }
+    }
 
     private static func insert(_ place: Place, probe: [UInt8], into queues: inout [Queue]) {
         guard let index = queues.firstIndex(where: { $0.probe == probe }) else {

@@ -5,6 +5,7 @@ package import KVNodeCore
 package import KVReplication
 package import KVRequests
 import KVService
+import KVShard
 
 /// Serves blocked clients at the leader, by carrying out the decisions of `WaitQueues`.
 ///
@@ -21,7 +22,7 @@ package final class WaitServer: @unchecked Sendable {
     private let router: Router
     private let counter: ElementCounter
 
-    private var waitQueues = WaitQueues()
+    private lazy var queues = SharedWaitQueues { [weak self] in self?.endReservation($0, with: $1) }
     /// The unanswered `WaitOrder`s, each with its timeout timer.
     private var openOrders: [WaitQueues.Ticket: (reply: CallCompletion, timer: any ScheduledJob, writers: Writers?)] =
         [:]
@@ -37,15 +38,19 @@ package final class WaitServer: @unchecked Sendable {
         self.core = core
         self.router = router
         counter = ElementCounter(router)
+        core.host.waitingClients = queues
     }
 
     package func takeWait(_ order: WaitOrder, from node: NodeID, reply: @escaping CallCompletion) {
         assert(core.home.isCurrentOrIdle)
-        guard leadsKeys(of: order), !waitQueues.isOutdated(order) else {
+        guard leadsKeys(of: order), !queues.withQueues({ $0.isOutdated(order) }) else {
             return reply(.success(WaitAnswer.elsewhere.encoded))
         }
-        waitQueues.plantedBugs = core.settings.plantedBugs
-        let ticket = waitQueues.add(order, from: node)
+        let (bugs, spansGroups) = (core.settings.plantedBugs, core.cluster.spansGroups(take: order.sources[0].take))
+        let ticket = queues.withQueues { queues in
+            queues.plantedBugs = bugs
+            return queues.add(order, from: node, spansGroups: spansGroups)
+        }
         let timer = core.home.schedule(afterNanoseconds: order.holdMilliseconds * 1_000_000) { [weak self] in
             self?.changeWaits { $0.end(ticket, with: .nothing, isTimeUp: true) }
         }
@@ -58,30 +63,19 @@ package final class WaitServer: @unchecked Sendable {
         let (group, claim) = try ByteReader.decode(payload) { reader throws(DecodingError) in
             (GroupID(try reader.readVarint(as: UInt32.self)), try ClaimStamp(&reader))
         }
-        guard let ticket = waitQueues.ticket(WaiterID(client: claim.client, group: group), through: claim.sequence)
-        else { return }
+        let id = WaiterID(client: claim.client, group: group)
+        guard let ticket = queues.withQueues({ $0.ticket(id, through: claim.sequence) }) else { return }
         changeWaits { $0.end(ticket, with: .nothing) }
     }
 
     package func wakeWaiters(after events: KeyEvents) {
         assert(core.home.isCurrentOrIdle)
-        guard !waitQueues.isEmpty else { return }
+        guard hasWaiters else { return }
         changeWaits { queues in
             events.visit { event, key in
                 if event == .flush { queues.allKeysChanged() } else { queues.keyChanged(Array(key)) }
             }
         }
-    }
-
-    /// Queues the waiting clients' pops directly after a push, so that the push and the pops are replicated together.
-    package func collectionWriteQueued(_ bytes: UnsafeRawBufferPointer, isAlone: Bool) {
-        assert(core.home.isCurrentOrIdle)
-        guard let request = try? Request(bytes, from: .logged), case .collection(let write) = request.body,
-            write.command == .lpush || write.command == .rpush || write.command == .zadd
-        else { return }
-        let (probe, count): (CollectionCommand, Int) =
-            write.command == .zadd ? (.zcard, 1) : (.llen, write.arguments.count - 1)
-        changeWaits { $0.pushQueued(to: Array(request.key), count: count, countedBy: probe, isAlone: isAlone) }
     }
 
     /// Notes that this node has begun or ceased to lead a group.
@@ -98,7 +92,7 @@ package final class WaitServer: @unchecked Sendable {
 
     package func dismissWaiters(where isDismissed: (WaitOrder, NodeID) -> Bool) {
         assert(core.home.isCurrentOrIdle)
-        let tickets = waitQueues.tickets(where: isDismissed)
+        let tickets = queues.withQueues { $0.tickets(where: isDismissed) }
         changeWaits { for ticket in tickets { $0.end(ticket, with: .elsewhere) } }
     }
 
@@ -114,19 +108,26 @@ package final class WaitServer: @unchecked Sendable {
     // MARK: Effects
 
     private func changeWaits(_ body: (inout WaitQueues) -> Void) {
-        body(&waitQueues)
+        queues.withQueues(body)
         carryOutWaits()
+    }
+
+    /// Takes the outcome for a client that the leader executor has reserved, on any thread.
+    private func endReservation(_ ticket: WaitQueues.Ticket, with result: Result<OwnedReply, ServiceError>?) {
+        // A round may be freed at any moment, also while the leader changes its queues.
+        guard let result else { return core.home.execute { [self] in changeWaits { $0.release(ticket) } } }
+        core.home.perform { [self] in changeWaits { $0.taken(ticket, result) } }
     }
 
     /// Runs the pending effects in order; effects of a reentrant call are left to the outer loop.
     private func carryOutWaits() {
         if !exchange(&isCarryingOut, with: true) { carryOutSlice() }
-        core.host.hasWaiters = !waitQueues.isEmpty
+        core.host.hasWaiters = queues.withQueues { !$0.isEmpty }
     }
 
     private func carryOutSlice() {
         for _ in 0..<Self.effectsPerJob {
-            if effects.isEmpty { effects.append(contentsOf: waitQueues.takeEffects()) }
+            if effects.isEmpty { effects.append(contentsOf: queues.withQueues { $0.takeEffects() }) }
             guard let effect = effects.popFirst() else {
                 isCarryingOut = false
                 return
@@ -144,12 +145,13 @@ package final class WaitServer: @unchecked Sendable {
         case .look(let ticket, let sources):
             let now = core.clock.monotonicNanoseconds
             guard now < gatheredAt || !gathered.isEmpty else { return look(ticket, sources) }
+            queues.withQueues { $0.gather(ticket) }
             gathered.append((ticket, sources))
             guard gathered.count == 1 else { return }
             _ = core.home.schedule(afterNanoseconds: gatheredAt - now) { [weak self] in self?.lookForGathered() }
         case .probe(let id):
             // A probe walks through the queue, so the pops of one entry must share a probe.
-            if waitQueues.isCrowded(id) { core.home.execute { self.probe(id) } } else { probe(id) }
+            if queues.withQueues({ $0.isCrowded(id) }) { core.home.execute { self.probe(id) } } else { probe(id) }
         case .take(let ticket, let request, let claim): take(ticket, request, as: claim)
         case .answer(let ticket, let answer):
             guard let open = openOrders.removeValue(forKey: ticket) else { return }
@@ -175,7 +177,7 @@ package final class WaitServer: @unchecked Sendable {
     /// The oldest waiter goes first, because a check can immediately pop an element for that waiter.
     private func lookForGathered() {
         let waiters = exchange(&gathered, with: []).compactMap { waiter in
-            waitQueues.since(waiter.ticket).map { (since: $0, waiter: waiter) }
+            queues.withQueues { $0.since(waiter.ticket) }.map { (since: $0, waiter: waiter) }
         }
         for (_, waiter) in waiters.ordered(by: { $0.since < $1.since }) { look(waiter.ticket, waiter.sources) }
     }
@@ -193,27 +195,27 @@ package final class WaitServer: @unchecked Sendable {
             if core.cluster.spansGroups(take: request), core.cluster.hasCoordinator { batch.coordinateLast() }
         }
         let sink = GatheringSink(count: 1, writers: openOrders[ticket]?.writers) { [self] results in
-            core.home.perform { [self] in changeWaits { $0.taken(ticket, results[0]) } }
+            // A longer reply would not fit into the answer to the order, so the client's node must read it itself.
+            let isTooLong =
+                claim == nil && (try? results[0].get())?.value?.count ?? 0 > Limit.collectionReplyBytes.builtIn
+            let result = isTooLong ? .failure(.repliesTooMuch) : results[0]
+            core.home.perform { [self] in changeWaits { $0.taken(ticket, result) } }
         }
         router.submit(batch, to: sink)
     }
 
-    package var hasWaiters: Bool { !waitQueues.isEmpty }
+    package var hasWaiters: Bool { core.host.hasWaiters }
 }
 
 extension ClusterDirectory {
-    /// Whether a blocked client's command moves its element to another group.
+    /// Whether a blocked client's command uses the keys of several groups.
     func spansGroups(take: [UInt8]) -> Bool {
         guard take.first == Operation.across.rawValue, shardLayout.isDivided else { return false }
         return take.withUnsafeBytes { bytes in
-            guard case .across(let inner) = try? Request(bytes, from: .logged).body,
-                let request = try? Request(inner, from: .logged), case .collection(let move) = request.body
-            else { return false }
-            func owner(_ slot: Slot) -> GroupID { shardMap.locate(slot).group }
-            var arguments = ByteReader(move.encodedArguments)
-            guard (try? arguments.readLengthPrefixed()) != nil, let destination = try? arguments.readLengthPrefixed()
-            else { return false }
-            return owner(Slot(key: destination)) != owner(request.slot)
+            guard let (command, first) = Request.collection(inTake: bytes) else { return false }
+            var groups: Set<GroupID> = []
+            command.forEachKey(first: first) { groups.insert(shardMap.locate(Slot(key: $0)).group) }
+            return groups.count > 1
         }
     }
 }

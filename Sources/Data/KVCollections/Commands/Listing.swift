@@ -25,6 +25,8 @@ package struct Listing: Sendable {
     var position: UInt64 = 0
     /// How many elements of a hash or a set the reply's header has promised, and no part has delivered yet.
     var owedCount = 0
+    /// The streams that follow in the reply to XREAD; their keys and counts have not been sent.
+    var laterStreams: [Listing] = []
 }
 
 extension Listing {

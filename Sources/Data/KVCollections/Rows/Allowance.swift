@@ -10,7 +10,7 @@ package struct Allowance: Sendable {
     /// The size limit that the leader granted, in bytes.
     ///
     /// If it is 0, only the built-in limits apply.
-    private let bytes: Int
+    let bytes: Int
     private let readBytes: Int
     package var use = Use.unused
 

@@ -91,9 +91,9 @@ extension CommandRun {
     /// Whether the reply has room for another stream entry, given that it already holds `count` entries.
     ///
     /// The first entry always fits.
-    func hasRoom(for entry: StreamEntry?, after count: Int) -> Bool {
+    func hasRoom(for entry: StreamEntry?, after count: Int, bytesMax: Int = StreamFormat.replyBytesMax) -> Bool {
         // Each field takes one byte more in the reply than in storage, so twice the stored size is an upper bound.
-        count == 0 || result.count + 2 * (entry?.encodedFields.count ?? 0) <= StreamFormat.replyBytesMax
+        count == 0 || result.count + 2 * (entry?.encodedFields.count ?? 0) <= bytesMax
     }
 }
 

@@ -1,8 +1,17 @@
 import KVBase
-import KVRequests
+package import KVRequests
 
-// These implementations of XREAD and XREADGROUP never block. If a reply would be too long, it is cut short, and the
-// next call returns the remaining entries.
+// These implementations of XREAD and XREADGROUP never block.
+//
+// A logged command ends its reply at the limits in `StreamFormat`, as it does in every release. A read that may exceed
+// them therefore runs outside the log, or in the leader executor, which then logs the changed rows instead.
+
+extension ServiceError {
+    /// Tells the leader executor to run an XREADGROUP again with `CommandContext.logsRows`.
+    package static var exceedsLoggedRead: ServiceError {
+        ServiceError(.tooLarge, "the entries are too many for one logged read, so nothing was done: lower COUNT")
+    }
+}
 
 /// One stream of XREAD or XREADGROUP.
 private struct StreamSource {
@@ -18,6 +27,7 @@ extension CommandRun {
     func readStreams() throws {
         let options = try readOptions()
         let sources = try options.keys.compactMap { try source(at: $0, options) }
+        if options.group == nil, workspace.context.stopsAtDamage { return try list(sources, options) }
         var (streamCount, entryCount) = (0, 0)
         try replyWithHeader {
             for source in sources {
@@ -37,6 +47,70 @@ extension CommandRun {
             }
             return [streamCount == 0 ? .nullArray : .table(streamCount)]
         }
+    }
+
+    /// Answers an XREAD that is not logged with all entries.
+    private func list(_ sources: [StreamSource], _ options: StreamReadOptions) throws {
+        let streams = try sources.compactMap { source -> Listing? in
+            let ranks = try source.stream.entries(after: source.after ?? .max).prefix(options.countMax)
+            return ranks.isEmpty ? nil : Listing(key: source.stream.records.key, columns: .entries, ranks: ranks)
+        }
+        reply(streams.isEmpty ? .nullArray : .table(streams.count))
+        // With BLOCK, the reply goes to a waiting client's node, which takes only one part.
+        if options.blockMilliseconds != nil { return try emitWhole(streams) }
+        try emit(streams: streams)
+    }
+
+    private func emitWhole(_ streams: [Listing]) throws {
+        for listing in streams {
+            let stream = try begin(listing)
+            try stream.forEach(listing.ranks) { (entry: StreamEntry) in try reply(entry: entry) }
+        }
+    }
+
+    /// Writes streams of XREAD until they end or this part of the reply is full.
+    func emit(streams: [Listing]) throws {
+        for (position, listing) in streams.enumerated() {
+            let stream = try begin(listing)
+            if result.count < workspace.context.partBytes {
+                try emit(listing, of: stream.records)
+            } else {
+                rest = listing
+            }
+            guard rest != nil else { continue }
+            rest?.laterStreams = Array(streams[(position + 1)...])
+            return
+        }
+    }
+
+    private func begin(_ listing: Listing) throws -> StoredStream {
+        guard let collection = try read(listing.key, .stream) else { throw DecodingError.inconsistent("no key") }
+        reply(.row)
+        try reply(key: listing.key)
+        reply(.array(listing.ranks.count))
+        return try StoredStream(collection)
+    }
+
+    /// The size at which a reply ends early.
+    ///
+    /// New entries end at the limits of an atomic request instead of failing, because the next call gets the rest. An
+    /// error would stop a consumer with a backlog for good.
+    private func extent(ofNewEntries areNew: Bool, consumer: Bytes) -> (bytes: Int, count: Int) {
+        let logged = (bytes: StreamFormat.replyBytesMax, count: StreamFormat.deliveriesMax)
+        guard workspace.context.logsRows else { return logged }
+        guard areNew else { return (.max, .max) }
+        // Each delivery adds two records, one of which has the consumer's name.
+        let granted = workspace.allowance.bytes
+        return (max(logged.bytes, granted - 4_096), max(logged.count, granted / (128 + 2 * consumer.count)))
+    }
+
+    /// Refuses a reply that would end early, if the command is only being tried.
+    private func noteEarlyEnd(ofNewEntries areNew: Bool) throws {
+        let context = workspace.context
+        guard context.isTrial, !context.logsRows else { return }
+        if context.stopsAtDamage { throw ServiceError.exceedsLoggedRead }
+        // The command is part of a request that is logged whole, such as one in a session.
+        if !areNew { throw ServiceError.exceedsLoggedRead }
     }
 
     private func readOptions() throws -> StreamReadOptions {
@@ -89,22 +163,29 @@ extension CommandRun {
         let stream = source.stream
         guard let index = options.group else {
             let ranks = try stream.entries(after: source.after ?? .max).prefix(options.countMax)
-            let count = try replyWithEntries(ranks, of: stream, after: earlier).count
+            let count = try replyWithEntries(ranks, of: stream, after: earlier, bytesMax: StreamFormat.replyBytesMax)
+                .count
+            if count < ranks.count { try noteEarlyEnd(ofNewEntries: false) }
             return count > 0 ? count : nil
         }
         // Reopen the stream: if the command lists this key twice, the first read may have changed its state.
         let current = try StoredStream(stream.records)
         guard let group = try current.group(arguments[index]) else { return nil }
         var consumer = try consumer(arguments[index + 1], of: group, in: current)
-        let wanted = min(options.countMax, StreamFormat.deliveriesMax - earlier)
+        let extent = extent(ofNewEntries: source.after == nil, consumer: arguments[index + 1])
+        let countMax = max(0, extent.count - earlier)
         let count: Int
         if let after = source.after {
-            let owned = try current.ranks(consumer.ownedPrefix, from: after.next)
+            let owned = try current.ranks(consumer.ownedPrefix, from: after.next).prefix(options.countMax)
             guard !owned.isEmpty else { return 0 }
-            count = try deliverAgain(owned.prefix(wanted), of: current, after: earlier)
+            if owned.count > countMax { try noteEarlyEnd(ofNewEntries: false) }
+            count = try deliverAgain(owned.prefix(countMax), of: current, after: earlier, bytesMax: extent.bytes)
+            if count < owned.count { try noteEarlyEnd(ofNewEntries: false) }
         } else {
-            let ranks = try current.entries(after: group.lastID).prefix(wanted)
-            let ids = try replyWithEntries(ranks, of: current, after: earlier)
+            let ranks = try current.entries(after: group.lastID).prefix(options.countMax)
+            if ranks.count > countMax { try noteEarlyEnd(ofNewEntries: true) }
+            let ids = try replyWithEntries(ranks.prefix(countMax), of: current, after: earlier, bytesMax: extent.bytes)
+            if ids.count < ranks.count { try noteEarlyEnd(ofNewEntries: true) }
             try deliver(ids, of: current, group, to: options.expectsAcknowledgement ? consumer : nil)
             if options.expectsAcknowledgement { consumer.activeAt = current.now }
             count = ids.count
@@ -118,11 +199,15 @@ extension CommandRun {
     }
 
     /// Replies with as many entries as fit, and returns their ids.
-    private func replyWithEntries(_ ranks: Range<Int>, of stream: StoredStream, after earlier: Int) throws -> [StreamID]
-    {
+    private func replyWithEntries(
+        _ ranks: Range<Int>,
+        of stream: StoredStream,
+        after earlier: Int,
+        bytesMax: Int
+    ) throws -> [StreamID] {
         var ids: [StreamID] = []
         try stream.visit(ranks) { (entry: StreamEntry) in
-            guard hasRoom(for: entry, after: earlier + ids.count) else { return false }
+            guard hasRoom(for: entry, after: earlier + ids.count, bytesMax: bytesMax) else { return false }
             try reply(entry: entry)
             ids.append(entry.id)
             return true
@@ -154,11 +239,16 @@ extension CommandRun {
     }
 
     /// Adds a consumer's pending entries to the reply until the reply is full, and returns the number of entries added.
-    private func deliverAgain(_ ranks: Range<Int>, of stream: StoredStream, after earlier: Int) throws -> Int {
+    private func deliverAgain(
+        _ ranks: Range<Int>,
+        of stream: StoredStream,
+        after earlier: Int,
+        bytesMax: Int
+    ) throws -> Int {
         var count = 0
         for owned in try stream.all(ranks, as: OwnedEntry.self) {
             let entry = try stream.entry(owned.id)
-            guard hasRoom(for: entry, after: earlier + count) else { break }
+            guard hasRoom(for: entry, after: earlier + count, bytesMax: bytesMax) else { break }
             count += 1
             guard entry != nil else {
                 reply(.array(2))

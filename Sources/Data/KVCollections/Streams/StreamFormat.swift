@@ -17,9 +17,9 @@ import KVBase
 
 /// Constants that determine the stored bytes of streams; changing one requires a new feature level.
 enum StreamFormat {
-    /// XREAD, XREADGROUP and XAUTOCLAIM stop before an entry that would make the reply larger than this.
+    /// In the log, XREAD, XREADGROUP and XAUTOCLAIM stop before an entry that would make the reply larger than this.
     static let replyBytesMax = 8 << 20
-    /// The maximum number of entries that one XREADGROUP delivers, or that one XAUTOCLAIM examines.
+    /// The maximum number of entries that one logged XREADGROUP delivers, or that one XAUTOCLAIM examines.
     static let deliveriesMax = 50_000
     /// The approximate maximum size of a block.
     ///

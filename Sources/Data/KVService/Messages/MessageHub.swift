@@ -183,8 +183,7 @@ package final class MessageHub: Sendable {
         counting scope: MessageScope = .cluster
     ) -> (receivers: Int, isCongested: Bool) {
         change { router in
-            router.statistics.published += 1
-            let receivers = router.publish(payload, on: channel, kind)
+            let receivers = router.publishForClient(payload, on: channel, kind)
             let counted = scope == .node ? router.receiverCount(on: channel, kind, in: scope) : receivers
             return (counted, receivers > 0 && router.isCongested)
         }
@@ -194,6 +193,19 @@ package final class MessageHub: Sendable {
     ///
     /// A replica in a Redis Cluster reports the writes of its master in this way.
     package func relayEvents(of slots: SlotSet?) { router.withLock { $0.relayedSlots = slots } }
+
+    /// How many messages clients and scripts have published here.
+    package var messageCount: UInt64 { router.withLock { $0.statistics.published } }
+
+    /// Calls `completion` once the peers have got or lost the messages that were published after a `messageCount`.
+    ///
+    /// Returns a number for `giveUp`. If there is nothing to wait for, it returns nil and never calls `completion`.
+    package func awaitDelivery(after mark: UInt64 = 0, _ completion: @escaping @Sendable () -> Void) -> UInt64? {
+        change { $0.awaitDelivery(after: mark, completion) }
+    }
+
+    /// Ends a wait for delivery, by dropping the queues of the peers that have not confirmed its messages.
+    package func giveUp(_ delivery: UInt64) { change { $0.giveUp(delivery) } }
 
     /// The event classes that have a subscriber on any node.
     ///

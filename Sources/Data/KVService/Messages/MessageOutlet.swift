@@ -30,6 +30,10 @@ package final class MessageOutlet: @unchecked Sendable {
     /// Until then, the peer might not report changed keys. The clients' caches are therefore invalidated once the peer
     /// has handled the queue up to this position.
     var trackingKnownAt: UInt64?
+    /// The last message of a client that was queued: its `MessageHub.messageCount`, and the position of its end.
+    var lastMessage: (number: UInt64, end: UInt64) = (0, 0)
+    /// The position after the last `restart` record.
+    var restartEnd: UInt64 = 0
     private(set) var written: UInt64 = 0
     /// The position up to which all records were either handled or dropped.
     private(set) var settled: UInt64 = 0

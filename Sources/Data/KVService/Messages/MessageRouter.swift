@@ -6,6 +6,8 @@ struct MessageRouter {
     private struct Waiter {
         var positions: [(outlet: MessageOutlet, position: UInt64)]
         let completion: @Sendable () -> Void
+
+        var isReady: Bool { positions.allSatisfy { $0.outlet.settled >= $0.position } }
     }
 
     /// The outlets that have subscribers for a channel.
@@ -24,6 +26,9 @@ struct MessageRouter {
     /// The calls to make once the lock is released.
     var effects: [@Sendable () -> Void] = []
     private var waiters: [Waiter] = []
+    /// The waiters for clients' messages, by number, in ascending order.
+    private var deliveries: [(number: UInt64, waiter: Waiter)] = []
+    private var lastDelivery: UInt64 = 0
     private var subscriptionBytes = 0
     /// The number of distinct names of each kind that have subscribers on this node.
     private(set) var localNameCounts: [Subscription.Kind: Int] = [:]
@@ -69,6 +74,7 @@ struct MessageRouter {
         effects += outlet.takeAnswers()
         releaseWaiters()
         append(.restart, to: outlet)
+        outlet.restartEnd = outlet.written
         guard outlet.isPeer else { return append(.allChanged, to: outlet) }
         sendState(to: outlet)
         invalidateAll()
@@ -110,18 +116,42 @@ struct MessageRouter {
         return true
     }
 
+    mutating func awaitDelivery(after mark: UInt64, _ completion: @escaping @Sendable () -> Void) -> UInt64? {
+        // A peer that has yet to confirm a restart is about to disconnect its subscribers.
+        let positions = outlets.filter { outlet in
+            outlet.isPeer && outlet.isAwaited && outlet.settled >= outlet.restartEnd && outlet.lastMessage.number > mark
+                && outlet.lastMessage.end > outlet.settled
+        }.map { (outlet: $0, position: $0.lastMessage.end) }
+        guard !positions.isEmpty else { return nil }
+        lastDelivery += 1
+        deliveries.append((lastDelivery, Waiter(positions: positions, completion: completion)))
+        return lastDelivery
+    }
+
+    mutating func giveUp(_ delivery: UInt64) {
+        guard delivery >= deliveries.first?.number ?? .max else { return }
+        for (outlet, position) in deliveries.first(where: { $0.number == delivery })?.waiter.positions ?? []
+        where outlet.settled < position {
+            restart(outlet)
+        }
+    }
+
     mutating func set(_ outlet: MessageOutlet, isAwaited: Bool) {
         outlet.isAwaited = isAwaited
         guard !isAwaited else { return }
         for index in waiters.indices { waiters[index].positions.removeAll { $0.outlet === outlet } }
+        for index in deliveries.indices { deliveries[index].waiter.positions.removeAll { $0.outlet === outlet } }
         releaseWaiters()
     }
 
     private mutating func releaseWaiters() {
         // Positions only grow, so waiters become ready in the order in which they were added.
-        let ready = waiters.prefix { $0.positions.allSatisfy { $0.outlet.settled >= $0.position } }.map(\.completion)
+        let ready = waiters.prefix(while: \.isReady).map(\.completion)
         effects += ready
         waiters.removeFirst(ready.count)
+        guard !deliveries.isEmpty else { return }
+        effects += deliveries.filter(\.waiter.isReady).map(\.waiter.completion)
+        deliveries.removeAll(where: \.waiter.isReady)
     }
 
     private mutating func send(_ record: MessageRecord, to outlet: MessageOutlet) {
@@ -190,6 +220,21 @@ struct MessageRouter {
                 continue
             }
             send(.message(kind, channel: channel, payload: payload), to: outlet)
+        }
+        return route.subscriberCount
+    }
+
+    /// Like `publish`, for the message of a client or a script.
+    mutating func publishForClient(
+        _ payload: UnsafeRawBufferPointer,
+        on channel: UnsafeRawBufferPointer,
+        _ kind: Subscription.Kind
+    ) -> Int {
+        statistics.published += 1
+        let route = route(for: channel, kind)
+        for outlet in route.outlets {
+            send(.message(kind, channel: channel, payload: payload), to: outlet)
+            outlet.lastMessage = (statistics.published, outlet.written)
         }
         return route.subscriberCount
     }

@@ -19,6 +19,8 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     /// How many jobs of a sequence have run; nil if the request was not a sequence.
     package private(set) var sequencedCount: Int?
     package var plantedBugs: PlantedBugs = []
+    /// Nil at the coordinator, and if no client is blocked.
+    package var wakeups: Wakeups<Store>?
     /// Whether a program has asked its caller to send it again.
     private(set) var mustRepeat = false
     // SAFETY: set only while `transact` runs, whose caller keeps the bytes alive.
@@ -66,6 +68,37 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
     /// Runs the request; after a failure, none of its writes remain.
     package func run(_ bytes: UnsafeRawBufferPointer) -> Result<OwnedReply, ServiceError> {
         attempt(bytes, readBytesMax: .max) { _ in true }
+    }
+
+    /// Serves the clients that the last job has woken; this overwrites the state that the job has left.
+    @inline(__always)
+    package func serveBlockedClients() { if !trial.filledKeys.isEmpty { wakeups?.serve(with: self) } }
+
+    /// Runs plain writes as one job, with the outcomes that they would have in the log.
+    ///
+    /// Returns nil, without an effect, if the writes must be logged as they are.
+    package func run(
+        joinedWrites writes: [(bytes: UnsafeRawBufferPointer, shard: ShardID, epoch: Epoch)]
+    ) -> [Result<OwnedReply, ServiceError>]? {
+        guard !hasFullDisk else { return nil }
+        var results: [Result<OwnedReply, ServiceError>] = []
+        trial.beginJob()
+        trial.allowCommands(count: writes.count, bytes: writes.reduce(0) { $0 + $1.bytes.count })
+        trial.attempt {
+            for (bytes, shard, epoch) in writes {
+                guard let request = try? Request(bytes, from: .logged), request.mayRunAsPlainWrite,
+                    trial.locate(request.slot) == (shard, trial.group, epoch)
+                else { break }
+                dispatch(request, bytes) { reply in
+                    // Only an entry that is applied can keep a long string open.
+                    if reply.outcome == .opened { trial.fail(.repliesTooMuch) }
+                    results.append(reply.owned)
+                }
+            }
+            if trial.needsParts { results = [] }
+            return results.count == writes.count
+        }
+        return trial.failure == nil && results.count == writes.count ? results : nil
     }
 
     /// Like `run`, but also undoes the writes if `isKept` rejects the reply.
@@ -191,7 +224,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             case .success(let reply): reply.lend(body)
             case .failure(let error): body(.failed(trial.failing(with: error)))
             }
-        case .claim(let stamp, let inner): claim(stamp, in: request.slot, inner, body)
+        case .claim(let stamp, let inner) where request.holdsCommands: claim(stamp, in: request.slot, inner, body)
         case .across(let bytes):
             guard let inner = try? Request(bytes, from: .logged) else {
                 return body(.failed(trial.failing(with: undecodableCommand)))
@@ -199,7 +232,12 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
             if case .transaction(let requests) = inner.body { return transact(requests, body) }
             // A single-key command needs no multi-slot handling. It was wrapped in an `.across` request only because it
             // is too long for one log entry. A repair is the exception, because only its rows may be logged.
-            if case .collection(let long) = inner.body, long.command.keyLayout == .first, !long.isRepair {
+            // An XREADGROUP of one slot comes here in case its reply is long, and logs its rows only then.
+            if case .collection(let long) = inner.body,
+                long.command == .xreadgroup
+                    ? long.agrees(with: inner.operation, inner.key, inner.slot, spans: false)
+                    : long.command.keyLayout == .first && !long.isRepair
+            {
                 return dispatch(inner, bytes, body)
             }
             guard let shift = shift(in: request.slot) else { return trial.runAcross(inner, body) }
@@ -215,7 +253,7 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
                 trial.run(bytes, body)
                 return
             }
-            let isTransaction = request.operation == .transaction || request.operation == .inSession
+            let isTransaction = request.operation == .inSession || Request.isTransaction(bytes)
             _ = Self.inLoggedTime(bytes, shift).withUnsafeBytes { bytes in
                 trial.run(bytes) { $0.movingMoments(earlierBy: shift, isOfTransaction: isTransaction, body) }
             }
@@ -306,6 +344,9 @@ package final class ExecutorJob<Store: RowStore>: ProgramKeys {
         serve(bytes) { answer = $0.owned }
         switch answer {
         case .failure(let error): body(.failed(error))
+        // The shard must store the reply in one row.
+        case .success(let taken) where taken.value?.count ?? 0 > Limit.collectionReplyBytes.builtIn:
+            body(.failed(trial.failing(with: ServiceError.repliesTooMuch)))
         case .success(let taken):
             taken.lend { reply in
                 if !reply.isEmptyHanded { _ = settle(as: reply) { _ in } }
@@ -319,9 +360,16 @@ extension Request {
     /// Whether the job runs the request by performing other requests.
     fileprivate var holdsCommands: Bool {
         switch body {
-        case .program, .claim: true
+        case .program: true
+        // A claim of one slot is logged as it is, which spares the log a copy of the element.
+        case .claim(_, let inner): inner.first == Operation.across.rawValue
         case .across(let inner): inner.first == Operation.transaction.rawValue
         default: false
         }
+    }
+
+    fileprivate var mayRunAsPlainWrite: Bool {
+        guard !flags.contains(.uploaded) else { return false }
+        return operation.mayBeOnce || [.inSession, .once, .claim, .settle].contains(operation)
     }
 }

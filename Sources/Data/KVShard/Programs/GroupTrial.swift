@@ -48,6 +48,10 @@ package final class GroupTrial<Store: RowStore> {
     /// Whether the running job has used several slots.
     package internal(set) var spansSlots = false
     private(set) var workBytesLeft = 0
+    /// Whether writes add to `filledKeys`, which needs their events.
+    package var listsFilledKeys = false
+    /// The keys that may have gained an element for a blocked client; an undone write may have left its keys here.
+    var filledKeys: [[UInt8]] = []
     /// The state of the current job's most recent key scan, if that scan stopped before the end of its range.
     var pausedListing: (rest: KeyRange, slots: SlotSet?, merge: KeyMerge<Store>)?
     let group: GroupID
@@ -361,8 +365,10 @@ package final class GroupTrial<Store: RowStore> {
     func run(_ request: Request, keptAs bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) -> Bool {
         do {
             let overlay = try overlay(for: request.slot, key: request.key)
+            let eventBytes = listsFilledKeys ? overlay.entry.events.bytes.count : 0
             guard try stage(request, bytes, on: overlay, body) == true else { return false }
             note(bytes, in: request.slot, for: overlay)
+            if listsFilledKeys { noteFilledKeys(in: overlay, afterEventBytes: eventBytes) }
             return true
         } catch {
             body(.failed(failing(with: error)))
@@ -378,10 +384,15 @@ package final class GroupTrial<Store: RowStore> {
         _ body: (borrowing Reply) -> Void
     ) throws -> Bool? {
         let (before, held) = (overlay.trialWork, overlay.trialHeldBytes)
+        var needsRows = false
         let isChanged = try overlay.trial(request, workEnd: before + workBytesLeft) { reply in
             if overlay.entry.allowance.use == .exceeded { fail(limits.tooLarge) }
             // Fail the whole job, so that it is not partly applied.
-            if let refusal = reply.refusal { fail(refusal) }
+            if let refusal = reply.refusal {
+                needsRows = refusal == .exceedsLoggedRead && request.operation == .collectionWrite
+                if needsRows { return }
+                fail(refusal)
+            }
             guard let guess = pass?.guess(insteadOf: reply, to: request, in: overlay.shard) else { return body(reply) }
             guess.lend(body)
         }
@@ -392,7 +403,16 @@ package final class GroupTrial<Store: RowStore> {
         spend(overlay.trialWork - before)
         heldBytes += overlay.trialHeldBytes - held
         if heldBytes > limits.heldBytesMax { fail(limits.tooLarge) }
+        if needsRows { runAcross(request, body) }
         return isChanged
+    }
+
+    @inline(never)
+    private func noteFilledKeys(in overlay: ShardStateMachine<Store>, afterEventBytes count: Int) {
+        let events = try? overlay.entry.events.bytes[count...].withUnsafeBytes { try KeyEvents(decoding: $0) }
+        events?.visit { event, key in
+            if event.mayFillKey, filledKeys.last?.elementsEqual(key) != true { filledKeys.append(Array(key)) }
+        }
     }
 
     private func note(_ request: UnsafeRawBufferPointer, in slot: Slot, for overlay: ShardStateMachine<Store>) {

@@ -44,11 +44,12 @@ struct SequenceRun<Store: RowStore> {
             prefetch.prepare(position, of: jobs.count) { $1(jobs[$0]) }
             if let end = trial.pass?.beginSequenced(at: position) { return end }
             let end = runOne(bytes, at: position)
+            job.serveBlockedClients()
             let skips = end == .nextRunsAlone && job.plantedBugs.contains(.runsPastStoppedJob)
             // A dry run is discarded, and continues only to find further misses.
             if let end, trial.pass?.isDry != true, !skips { return end }
             guard replies.count < reservedBytes, Limit.sequenceReplyBytes.admits(replies.count + 1),
-                roundBytes.admits(trial.writtenBytes + 1), now() < deadline
+                roundBytes.admits(trial.writtenBytes + 1), now() < deadline, job.wakeups?.isBusy != true
             else { break }
         }
         return .resumable

@@ -4,21 +4,47 @@ import KVRequests
 import KVService
 
 /// The parsed arguments of XREAD or XREADGROUP.
-private struct StreamRead: Sendable {
+struct StreamRead: Sendable {
+    /// A logged XREADGROUP ends its reply early at 4 MiB or more, which this many entries of a usual size do not reach.
+    private static let loggedCountMax = 100
+
     let command: CollectionCommand
     /// The arguments up to and including STREAMS.
     let options: [[UInt8]]
     let keys: [[UInt8]]
     var ids: [[UInt8]]
-    let spans: Bool
     let group: [UInt8]?
+    let countMax: Int
     let milliseconds: UInt64
+    /// Whether the command runs in the leader executor, even for a single stream.
+    let mayBeLong: Bool
     /// The extra requests to send if the read returns no entries; they reset the consumer's idle time.
     var notes = RequestBatch()
 
-    /// Whether the id at `index` is `$` or `+`, which refer to the current end of the stream.
-    func isRelative(_ index: Int) -> Bool {
-        command == .xread && (ids[index] == Array("$".utf8) || ids[index] == Array("+".utf8))
+    init(_ command: CollectionCommand, _ parsed: StreamReadOptions, _ arguments: Arguments) {
+        let words = (1..<arguments.count).map { Array(arguments[$0]) }
+        (self.command, options) = (command, Array(words[..<parsed.keys.lowerBound]))
+        (keys, ids) = (Array(words[parsed.keys]), Array(words[parsed.keys.upperBound...]))
+        (group, countMax) = (parsed.group.map { words[$0] }, parsed.countMax)
+        milliseconds = UInt64(parsed.blockMilliseconds ?? 0)
+        mayBeLong = command == .xreadgroup && Self.mayExceedLoggedRead(parsed, arguments)
+    }
+
+    var spans: Bool { keys.contains { Slot(key: $0) != Slot(key: keys[0]) } }
+
+    /// The options without BLOCK, so that the reply to XREAD may come in parts.
+    var optionsWithoutBlock: [[UInt8]] {
+        guard group == nil else { return options }
+        return ((countMax < .max ? ["COUNT", String(countMax)] : []) + ["STREAMS"]).map { Array($0.utf8) }
+    }
+
+    /// Whether an id of XREAD is `$` or `+`, which refer to the current end of the stream.
+    static func isRelative(_ id: [UInt8]) -> Bool { id.elementsEqual("$".utf8) || id.elementsEqual("+".utf8) }
+
+    /// Whether an XREADGROUP asks for pending entries, or for many new ones.
+    static func mayExceedLoggedRead(_ options: StreamReadOptions, _ arguments: Arguments) -> Bool {
+        options.countMax > loggedCountMax / options.keys.count
+            || options.keys.contains { !arguments[$0 + options.keys.count + 1].elementsEqual(">".utf8) }
     }
 }
 
@@ -37,17 +63,8 @@ struct StreamReads: CommandHandlers {
         guard let options = try? StreamReadOptions(command, count: arguments.count - 1, { arguments[$0 + 1] }) else {
             throw .syntax
         }
-        let words = (1..<arguments.count).map { Array(arguments[$0]) }
-        let (keys, spans) = try session.blocking.blockingKeys(arguments, options.keys.map { $0 + 1 })
-        var read = StreamRead(
-            command: command,
-            options: Array(words[..<options.keys.lowerBound]),
-            keys: keys,
-            ids: Array(words[options.keys.upperBound...]),
-            spans: spans,
-            group: options.group.map { words[$0] },
-            milliseconds: UInt64(options.blockMilliseconds ?? 0)
-        )
+        let keys = try session.blocking.blockingKeys(arguments, options.keys.map { $0 + 1 }).keys
+        var read = StreamRead(command, options, arguments)
         let pace = session.blockingState.consumerNotes
         if read.group != nil, pace.isDue(for: read.options + keys, streamCount: keys.count, at: loop.turnTime()) {
             Self.noteConsumer(options, arguments, in: &read.notes)
@@ -57,7 +74,7 @@ struct StreamReads: CommandHandlers {
 
     /// Resolves the special ids `$` and `+` by reading the last id of each stream that uses them.
     private func findEnds(for read: StreamRead, _ sequence: UInt64) {
-        let relative = read.keys.indices.filter(read.isRelative)
+        let relative = read.keys.indices.filter { read.group == nil && StreamRead.isRelative(read.ids[$0]) }
         guard !relative.isEmpty else { return attempt(read, then: read, sequence) }
         var batch = RequestBatch()
         for (tag, index) in relative.enumerated() {
@@ -78,17 +95,18 @@ struct StreamReads: CommandHandlers {
     /// The request that reads all streams from one state, without blocking.
     private func request(for read: StreamRead) -> RequestBatch {
         var batch = RequestBatch()
-        session.blocking.addRequest(read.command, read.options + read.keys + read.ids, to: &batch, spans: read.spans)
-        if read.spans, service.shardLayout.needsCoordinator(for: read.keys.lazy.map { Slot(key: $0) }) {
+        let (words, spans) = (read.optionsWithoutBlock + read.keys + read.ids, read.spans)
+        session.blocking.addRequest(read.command, words, to: &batch, spans: spans || read.mayBeLong)
+        if spans, service.shardLayout.needsCoordinator(for: read.keys.lazy.map { Slot(key: $0) }) {
             batch.coordinateLast()
         }
         return batch
     }
 
     private func attempt(_ first: StreamRead, then later: StreamRead, _ sequence: UInt64) {
-        submit(request(for: first), for: sequence) { replies in
-            guard replies[0].isEmptyHanded else {
-                return session.blocking.endBlocking(sequence, .success(replies[0]), Blocking.writeAsResult)
+        session.pipeline.gather(request(for: first), from: service) { result in
+            guard (try? result.get())?[0].isEmptyHanded == true else {
+                return answer(first, with: result.map { $0[0] }, sequence)
             }
             if !first.notes.items.isEmpty {
                 service.submit(first.notes, to: session)
@@ -98,34 +116,83 @@ struct StreamReads: CommandHandlers {
         }
     }
 
+    /// Answers with the result of `request(for:)`, in parts if it is long.
+    private func answer(_ read: StreamRead, with result: Result<OwnedReply, ServiceError>, _ sequence: UInt64) {
+        let isAwaited = !session.isClosed && session.replies.contains(sequence)
+        switch result {
+        case .success(let first) where first.integer != 0 && isAwaited:
+            session.blocking.leave(sequence)
+            session.replies[sequence].shape = .result
+            session.replies.expectParts(of: sequence, from: Slot(key: read.keys[0]))
+            first.lend { session.replies.receive(sequence << 20, $0) }
+        case .failure(let error) where error.code == .tooLarge && read.group == nil && read.spans && isAwaited:
+            session.blocking.leave(sequence)
+            session.replies.sendInParts(sequence, LongStreamRead(read, for: session, isRESP3: isRESP3))
+        default: session.blocking.endBlocking(sequence, result.map { $0 }, Blocking.writeAsResult)
+        }
+    }
+
     private func wait(for read: StreamRead, _ sequence: UInt64) {
         var batch = RequestBatch()
         let sources = zip(read.keys, read.ids).map { key, id in
             batch.removeAll()
             session.blocking.addRequest(.xready, read.group.map { [key, id, $0] } ?? [key, id], to: &batch)
-            session.blocking.addRequest(read.command, read.options + [key, id], to: &batch)
+            session.blocking.addRequest(read.command, read.options + [key, id], to: &batch, spans: read.mayBeLong)
             return BlockingRequest.Source(key: key, batch)
         }
         session.blocking.wait(for: sources, milliseconds: read.milliseconds, endsWithProbeError: read.group != nil) {
             result in
-            guard read.group == nil, read.keys.count > 1, case .success(let woken?) = result else {
-                return session.blocking.endBlocking(sequence, result, Blocking.writeAsResult)
-            }
             // Continue in a later task, because the wait may end while an entry is being applied.
-            loop.eventLoop.execute { readAll(read, wokenBy: woken, sequence) }
+            switch result {
+            case .failure(let error) where error.code == .tooLarge && !session.isClosed:
+                // Nothing was done, and a read that does not block may have a longer reply.
+                loop.eventLoop.execute { attempt(read, then: read, sequence) }
+            case .success(let woken?) where read.group == nil && read.keys.count > 1:
+                loop.eventLoop.execute { readAll(read, wokenBy: woken, sequence) }
+            default: session.blocking.endBlocking(sequence, result, Blocking.writeAsResult)
+            }
         }
     }
 
     /// Answers a woken XREAD with the entries of all its streams.
     ///
-    /// A client keeps `$` for each stream that the reply omits, and would never see that stream's entries. A consumer
-    /// group has no such problem, because it stores the positions.
+    /// A leader reads only the streams of its own group, and one of an earlier release reads only one stream. A client
+    /// keeps `$` for each stream that the reply omits, and would never see that stream's entries.
     private func readAll(_ read: StreamRead, wokenBy woken: OwnedReply, _ sequence: UInt64) {
+        let found = Self.firstIDs(in: woken) ?? [:]
+        guard found.count < read.keys.count else { return answer(read, with: .success(woken), sequence) }
         session.pipeline.gather(request(for: read), from: service) { result in
-            // If the entries are gone by now, or the read fails, the client still gets those that woke it.
-            let all = (try? result.get())?.first { !$0.isEmptyHanded }
-            session.blocking.endBlocking(sequence, .success(all ?? woken), Blocking.writeAsResult)
+            var best = result.map { $0[0] }
+            // If entries are gone by now, or the read fails, the client still gets those that woke it.
+            switch best {
+            case .success(let all):
+                if let ids = Self.firstIDs(in: all), found.contains(where: { ids[$0.key] != $0.value }) {
+                    best = .success(woken)
+                }
+            case .failure(let error): if error.code != .tooLarge { best = .success(woken) }
+            }
+            answer(read, with: best, sequence)
         }
+    }
+
+    /// The id of each stream's first entry in a reply, by key; nil if the reply has further parts.
+    private static func firstIDs(in reply: OwnedReply) -> [[UInt8]: [UInt8]]? {
+        guard let result = try? CollectionResult(reply) else { return nil }
+        var ids: [[UInt8]: [UInt8]] = [:]
+        for row in result.values ?? [] {
+            guard let key = row.values?.first?.bytes else { continue }
+            ids[key] = row.values?.last?.values?.first?.values?.first?.bytes
+        }
+        return ids
+    }
+
+    /// Lets the last command, an XREAD of several slots, send its reply in parts if the reply turns out to be long.
+    func allowLongReply(_ options: StreamReadOptions, _ arguments: Arguments) {
+        let slot = Slot(key: arguments[options.keys.lowerBound + 1])
+        guard options.keys.contains(where: { Slot(key: arguments[$0 + 1]) != slot }) else { return }
+        let (sequence, detail) = (session.replies.tail - 1, Aggregate(parts: 1, keepsValues: false))
+        (detail.convert, detail.streamRead) = (Blocking.writeAsResult, StreamRead(.xread, options, arguments))
+        (session.replies[sequence].shape, session.replies[aggregateOf: sequence]) = (.converted, detail)
     }
 
     /// Submits a batch, and passes its replies to `next` on the event loop.

@@ -76,6 +76,8 @@ struct CollectionCommands: CommandHandlers {
             session.destination.spanSlots(spannedSlots)
         } else if command == .spop, mayEmptyDamagedSet(arguments) {
             session.destination.spanSlots([Slot(key: arguments[1])])
+        } else if command == .xreadgroup, mayExceedLoggedRead(arguments) {
+            session.destination.spanSlots([batch.items[batch.items.count - 1].slot])
         } else if session.destination.sendLastIfLong() {
             return
         } else if command.isWrite {
@@ -94,6 +96,15 @@ struct CollectionCommands: CommandHandlers {
         arguments.count == 3 && !session.destination.isCapturing
             && ((try? arguments.integer(2)) ?? 0) >= CollectionLimits.packedElementsMax
             && service.featureLevel >= FeatureLevel.largeWrites
+    }
+
+    /// Whether an XREADGROUP must run in the leader executor, where a transaction or a script runs anyway.
+    @inline(never)
+    private func mayExceedLoggedRead(_ arguments: Arguments) -> Bool {
+        guard !session.destination.isCapturing,
+            let options = try? StreamReadOptions(.xreadgroup, count: arguments.count - 1, { arguments[$0 + 1] })
+        else { return false }
+        return StreamRead.mayExceedLoggedRead(options, arguments)
     }
 
     /// Throws if an argument or a key is too long; returns the keys' slots if the command may use more than one.

@@ -92,6 +92,7 @@ struct PubSubCommands: CommandHandlers {
         try checkMessage(arguments)
         let hub = shared.messages.hub
         let (channel, payload) = (Array(arguments[1]), Array(arguments[2]))
+        session.destination.noteMessage([Array(arguments[0]), channel, payload])
         session.destination.afterFirstCommit {
             channel.withUnsafeBytes { name in payload.withUnsafeBytes { _ = hub.publish($0, on: name, kind) } }
         }
@@ -103,6 +104,7 @@ struct PubSubCommands: CommandHandlers {
         guard !session.pipeline.isBusy else { return publishInTurn(Array(arguments[2]), on: Array(arguments[1]), kind) }
         let hub = shared.messages.hub
         let (count, isCongested) = hub.publish(arguments[2], on: arguments[1], kind, counting: scope)
+        session.sequencer.noteMessage()
         guard isCongested else { return reply { output, _ in output.writeNumber(Int64(count)) } }
         session.subscriber.replyWhenSettled { output, _ in output.writeNumber(Int64(count)) }
     }
@@ -114,6 +116,7 @@ struct PubSubCommands: CommandHandlers {
                 let (count, isCongested) = channel.withUnsafeBytes { name in
                     payload.withUnsafeBytes { hub.publish($0, on: name, kind, counting: scope) }
                 }
+                session.sequencer.noteMessage()
                 let answer: @Sendable () -> Void = { session.replies.answer(number) { $0.writeNumber(Int64(count)) } }
                 if isCongested { hub.whenSettled { loop.eventLoop.execute(answer) } } else { answer() }
             }

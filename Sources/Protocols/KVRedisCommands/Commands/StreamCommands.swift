@@ -24,6 +24,10 @@ private func readingCommand(_ command: CollectionCommand) -> Command {
         guard options.blockMilliseconds == nil else {
             return try StreamReads(session: session).blockOnStreams(command, arguments)
         }
+        guard options.group != nil else {
+            try plain.handler(session, arguments)
+            return StreamReads(session: session).allowLongReply(options, arguments)
+        }
         var notes = RequestBatch()
         notes.redirects = session.shared.settings.isRedirecting
         StreamReads.noteConsumer(options, arguments, in: &notes)
@@ -33,7 +37,7 @@ private func readingCommand(_ command: CollectionCommand) -> Command {
         try plain.handler(session, arguments)
         session.pipeline.submit(unanswered: notes)
     }.nested { (session, arguments) throws(RESPError) in
-        _ = try readOptions(command, arguments)
+        if try readOptions(command, arguments).group == nil { session.destination.noteStreamRead() }
         try plain.handler(session, arguments)
     }
 }

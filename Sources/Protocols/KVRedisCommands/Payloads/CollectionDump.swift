@@ -11,9 +11,7 @@ import NIOCore
 /// A bulk string begins with its length, so nothing is sent until the last page is encoded.
 ///
 /// SENDABLE: used only on its session's event loop.
-final class CollectionDump: SessionPart, @unchecked Sendable {
-    typealias Completion = @Sendable (Result<ByteBuffer, ServiceError>) -> Void
-
+final class CollectionDump: PartedReply, SessionPart, @unchecked Sendable {
     private static let changed = ServiceError(.timeout, "the collection changed while DUMP read it; try again")
 
     let session: RedisSession
@@ -28,7 +26,7 @@ final class CollectionDump: SessionPart, @unchecked Sendable {
     private var builder: PayloadBuilder?
     /// All pages must agree on these; a field's expiry changes the count, but not the version.
     private var identity: (version: UInt64, count: UInt64)?
-    private var hasBegun = false
+    private(set) var hasBegun = false
 
     /// The arguments of `page` that ask for a whole value, in parts from one snapshot if it is long.
     static func arguments(key: [UInt8]) -> [[UInt8]] { [key, Array("00".utf8), Array("0".utf8)] }

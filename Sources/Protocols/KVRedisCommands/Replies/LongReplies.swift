@@ -5,6 +5,17 @@ import KVService
 import KVTelemetry
 import NIOCore
 
+/// A reply that the client's node puts together from several requests, one part at a time.
+protocol PartedReply: AnyObject, Sendable {
+    typealias Completion = @Sendable (Result<ByteBuffer, ServiceError>) -> Void
+
+    var isFinished: Bool { get }
+    /// Whether a part has been returned, so that an error can no longer take the reply's place.
+    var hasBegun: Bool { get }
+    /// Calls `completion` on the session's event loop.
+    func next(_ completion: @escaping Completion)
+}
+
 /// Tracks long replies, which are fetched in parts.
 ///
 /// The next part is requested only after the previous one was sent, so a reply of any length needs little memory.
@@ -16,8 +27,8 @@ struct LongReplies {
         var next: OwnedReply?
         /// The source of a long string's further parts; nil after the last one.
         var string: StringReply?
-        /// The source of the further parts of a collection's payload; nil after the last one.
-        var dump: CollectionDump?
+        /// The source of the further parts of any other reply; nil after the last one.
+        var source: (any PartedReply)?
     }
 
     /// The maximum number of potentially long replies that may be pending on one connection.

@@ -96,6 +96,8 @@ final class Aggregate {
     var convert: ((_ reply: OwnedReply, _ output: inout ByteBuffer, _ isRESP3: Bool) -> Void)?
     /// The key of a lone DUMP, kept in case its collection comes in pages.
     var dumped: (key: [UInt8], consistency: Consistency)?
+    /// An XREAD of several slots, kept in case its reply is too long for one piece.
+    var streamRead: StreamRead?
     /// The turn of a command with very many keys.
     var turn: Turns.Turn?
 

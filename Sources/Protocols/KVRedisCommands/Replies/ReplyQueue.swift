@@ -240,6 +240,10 @@ struct ReplyQueue: SessionPart {
     private func rewordsFailure(_ tag: UInt64, _ reply: borrowing Reply) -> Bool {
         let (error, sequence) = (reply.error, tag >> 20)
         session.writeGuard.takeOver(failureOf: sequence)
+        if error?.code == .tooLarge, let read = state.pending[aggregateOf: sequence]?.streamRead {
+            sendInParts(sequence, LongStreamRead(read, for: session, isRESP3: state.pending[sequence].isRESP3))
+            return true
+        }
         if error == .repliesTooMuch, opensDump(sequence, firstPage: nil) {
             session.pipeline.countAnswered(.read)
             return true
@@ -308,7 +312,7 @@ struct ReplyQueue: SessionPart {
     ) {
         let capture = state.pending[aggregateOf: sequence]?.capture
         state.pending[aggregateOf: sequence] = nil
-        defer { capture?.runActions() }
+        defer { if capture?.runActions() == true { session.sequencer.noteMessage() } }
         if sequence == state.pending.head {
             let start = state.output.writerIndex
             write(&state.output)
@@ -385,7 +389,7 @@ struct ReplyQueue: SessionPart {
         guard session.backlog.isWritable, let part = state.longReplies.take(sequence) else { return }
         guard !session.hasClientLeft else { return endLongReply(sequence, .ok) { _ in } }
         if let string = part.string { return send(part.bytes, andContinue: string, of: sequence) }
-        if let dump = part.dump { return send(part.bytes, andContinue: dump, of: sequence) }
+        if let source = part.source { return send(part.bytes, andContinue: source, of: sequence) }
         let slot = state.pending[sequence]
         guard let next = part.next, let source = slot.source else {
             return endLongReply(sequence, .ok) { $0.writeImmutableBuffer(part.bytes) }
@@ -474,23 +478,35 @@ struct ReplyQueue: SessionPart {
         session.pipeline.beginLongReply()
         let isSilent = state.pending[sequence].isSilent
         let dump = isSilent ? nil : CollectionDump(of: key, firstPage: firstPage, consistency, for: session)
-        state.longReplies.hold(LongReplies.Part(bytes: ByteBuffer(), dump: dump), for: sequence)
+        state.longReplies.hold(LongReplies.Part(bytes: ByteBuffer(), source: dump), for: sequence)
         session.markDirty()
         return true
     }
 
-    private func send(_ bytes: ByteBuffer, andContinue dump: CollectionDump, of sequence: UInt64) {
+    /// Answers a command whose request has been answered; no part is fetched until all earlier replies are sent.
+    func sendInParts(_ sequence: UInt64, _ source: any PartedReply) {
+        let slot = state.pending[sequence]
+        session.pipeline.countAnswered(slot.access)
+        session.pipeline.beginLongReply()
+        state.longReplies.hold(
+            LongReplies.Part(bytes: ByteBuffer(), source: slot.isSilent ? nil : source),
+            for: sequence
+        )
+        session.markDirty()
+    }
+
+    private func send(_ bytes: ByteBuffer, andContinue source: any PartedReply, of sequence: UInt64) {
         state.output.writeImmutableBuffer(bytes)
         session.markDirty()
-        dump.next { result in
+        source.next { result in
             guard !session.isClosed else { return }
             switch result {
             case .failure(let error):
                 shared.reject(error)
-                failLongReply(sequence, error, hasBegun: false)
+                failLongReply(sequence, error, hasBegun: source.hasBegun)
             case .success(let bytes):
                 state.longReplies.hold(
-                    LongReplies.Part(bytes: bytes, dump: dump.isFinished ? nil : dump),
+                    LongReplies.Part(bytes: bytes, source: source.isFinished ? nil : source),
                     for: sequence
                 )
                 session.markDirty()

@@ -267,6 +267,7 @@ final class ScriptCall: ReplySink, @unchecked Sendable {
     private func commit(_ known: OptimisticKeys, _ answer: [UInt8], _ actions: [@Sendable () -> Void]) {
         let succeed: @Sendable () -> Void = { [self] in
             for action in actions { action() }
+            if !actions.isEmpty { session.sequencer.noteMessage() }
             end(answer)
         }
         guard let count = known.changedBytes else { return succeed() }

@@ -103,7 +103,8 @@ struct ScriptLauncher: CommandHandlers {
     }
 
     /// Adds a script to the transaction that EXEC is building; it will run at the leader.
-    func addToTransaction(_ order: ScriptOrder) throws(RESPError) {
+    func addToTransaction(_ order: ScriptOrder, isHidden: Bool = false) throws(RESPError) {
+        try addEarlierMessages(before: order)
         var (first, program): ([UInt8]?, [UInt8]) = (nil, [])
         order.visitStoredKeys(first: 1) { first = Array($0) }
         // The leader cannot ask in the middle of a transaction, so each call has the slots, and the first has the source.
@@ -115,8 +116,9 @@ struct ScriptLauncher: CommandHandlers {
         }
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.convert = { answer, output, _ in
-            output.writeBytes(session.tracking.extractReply(in: answer.value ?? [], to: order))
+            if !isHidden { output.writeBytes(session.tracking.extractReply(in: answer.value ?? [], to: order)) }
         }
+        if isHidden { session.destination.hideLastReply() }
         let tag = expect(.converted, .write, detail)
         (first ?? []).withUnsafeBytes { batch.program(program, key: $0, tag: tag) }
         if let first, needsCoordinator(order, routedBy: Slot(key: first)) {

@@ -1,7 +1,9 @@
+import KVRequests
+
 /// Checks that every pushed element was either delivered exactly once or is still in its queue.
 ///
 /// If a blocking command's outcome is unknown, for example because its node died, one element may be missing from its
-/// queues.
+/// queues. A read of streams may have taken one from each stream.
 package struct QueueLedger {
     /// The queues of a blocking command.
     package struct Wait: Sendable {
@@ -10,6 +12,8 @@ package struct QueueLedger {
         let target: JobQueue?
 
         package init(_ queues: [JobQueue], target: JobQueue? = nil) { (self.queues, self.target) = (queues, target) }
+
+        var readsStreams: Bool { queues[0].type == .stream }
     }
 
     private var pushed: [Int: (queue: JobQueue, isCertain: Bool)] = [:]
@@ -27,7 +31,9 @@ package struct QueueLedger {
     package mutating func deliver(_ element: Int, to wait: Wait) { deliveries.append((element, wait)) }
 
     /// Notes a wait whose outcome its client never learns.
-    package mutating func excuse(_ wait: Wait) { excuses.append(wait) }
+    package mutating func excuse(_ wait: Wait) {
+        excuses += wait.readsStreams ? wait.queues.map { Wait([$0]) } : [wait]
+    }
 
     /// Compares the ledger with the final contents of the queues, including the destination lists of moves.
     package func check(_ contents: [JobQueue: [Int]]) throws(SimulationViolation) {

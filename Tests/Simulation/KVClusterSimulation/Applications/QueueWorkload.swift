@@ -138,7 +138,11 @@ final class QueueWorkload: @unchecked Sendable {
         }
         switch result {
         case .success(let reply?):
-            if reply.elements.count != 1 { caller.report("a wait gets one element", "\(client.wait): \(reply)") }
+            // As in Redis, the COUNT of XREADGROUP applies to each stream that has entries.
+            let streamCount = client.wait.readsStreams ? (try? CollectionResult(reply))?.values?.count : nil
+            if reply.elements.count != max(1, streamCount ?? 1) {
+                caller.report("a wait gets one element", "\(client.wait): \(reply)")
+            }
             for element in reply.elements { ledger.deliver(element, to: client.wait) }
             caller.count(client.wait.target == nil ? .popped : .moved)
         case .success(nil):
@@ -149,7 +153,7 @@ final class QueueWorkload: @unchecked Sendable {
         case .failure(let error):
             // A request for a stream may be rejected as invalid, because its consumer group does not exist before the
             // first push.
-            caller.judge(error, mayBeInvalid: client.wait.queues[0].type == .stream)
+            caller.judge(error, mayBeInvalid: client.wait.readsStreams)
             if error.code == .unknownOutcome {
                 excuse(client)
                 return client.next(false)

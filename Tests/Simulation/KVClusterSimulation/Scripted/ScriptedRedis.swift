@@ -117,6 +117,12 @@ final class ScriptedRedis {
         return found
     }
 
+    /// Waits for messages to a subscribed connection.
+    func pushes(_ count: Int, at node: NodeID) throws -> [RedisReply] {
+        connections[Int(node.rawValue) - 1].awaitedCount += count
+        return try replies(at: node)
+    }
+
     @discardableResult
     func ask(_ commands: [String], at node: NodeID) throws -> [RedisReply] {
         send(commands, at: node)

@@ -39,6 +39,7 @@ package enum SessionInvariant: String, Sendable {
     case replies = "a sequential model explains all replies"
     case wire = "each command gets one well-formed reply"
     case messages = "messages arrive once, in order, and only if their request took effect"
+    case wakeups = "a blocked client gets the element that is pushed while it waits"
     case causes = "each refusal has a cause"
     case removal = "a value that a client removes reaches it"
     case stopping = "a refused write stops the later writes to its keys"

@@ -143,8 +143,15 @@ final class SessionWorkload: @unchecked Sendable {
         throw SimulationViolation("liveness", "the final reads keep failing: \(replies)")
     }
 
+    /// The coordinator serves no blocked clients, and neither does a round whose writes are logged in parts.
+    private var servesBlockedClientsInRounds: Bool {
+        stage.plan.isCalm && !stage.plan.isDivided
+            && stage.cluster.settings.values.allSatisfy { $0.group.atomicLimits.entryBytesMax == Limits.batchBytesMax }
+    }
+
     func checkHistory() throws {
         try subscriber?.check()
+        if servesBlockedClientsInRounds { try WakeupAudit(history: stage.history).run() }
         let unexplained = RefusalAudit(history: stage.history, causes: stage.causes).run()
         let isExplained = try stage.history.check(printsAll: stage.cluster.options.logsEvents) { span in
             stage.plan.movesShards || stage.plan.splitsShards || stage.causes.hasFault(during: span)

@@ -48,8 +48,12 @@ private final class RandomLeader {
             let keys: [Int] = (0...random.below(3)).map { _ in random.below(3) }
             _ = block(on: keys, flags[random.below(flags.count)])
         case 2, 3:
-            queues.pushQueued(to: [UInt8(key)], count: 1, countedBy: .llen, isAlone: random.chance(0.5))
-            if random.chance(0.9) { change(key, by: 1) }
+            let id = WaitQueues.QueueID(key: [UInt8(key)], probe: Self.source(key).probe)
+            guard random.chance(0.5), let ticket = queues.reserve(in: id, count: lengths[key] + 1)?.ticket else {
+                return change(key, by: 1)
+            }
+            let (isLogged, element) = (random.chance(0.7), OwnedReply(.result, value: [5, 0]))
+            jobs.append { isLogged ? self.queues.taken(ticket, .success(element)) : self.queues.release(ticket) }
         case 4: if lengths[key] > 0 { change(key, by: -1) }
         case 5:
             guard let ticket = random.pick(orders)?.ticket, endedTickets.insert(ticket).inserted else { return }

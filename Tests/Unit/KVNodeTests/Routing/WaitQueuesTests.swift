@@ -112,14 +112,6 @@ import Testing
         #expect(effects() == ["1 takes 1", "1 takes 2"])
     }
 
-    @Test mutating func `no pop follows a push to a later key while another write may fill an earlier key`() {
-        add(Self.order(1, keys: [1, 2]), finds: [0, 0])
-        queues.pushQueued(to: [2], count: 1, countedBy: .llen, isAlone: false)
-        #expect(effects() == [])
-        queues.pushQueued(to: [2], count: 1, countedBy: .llen, isAlone: true)
-        #expect(effects() == ["1 takes 2"])
-    }
-
     @Test mutating func `a client whose keys are filled together is served from the first`() throws {
         add(Self.order(1, keys: [1, 2]), finds: [0, 0])
         for key: UInt8 in [2, 1] { queues.keyChanged([key]) }
@@ -148,14 +140,31 @@ import Testing
         #expect(choice.keysToCount == [] && choice.found == [1, 2])
     }
 
-    @Test mutating func `a pop follows a queued push, and its client waits on if that push fails`() throws {
+    private mutating func reserve(count: Int) -> UInt64? {
+        queues.reserve(in: .init(key: [1], probe: Self.source(1).probe), count: count)?.ticket.id.client
+    }
+
+    @Test mutating func `a reserved client that is released keeps its place`() throws {
         for client: UInt64 in 1...3 { add(Self.order(client)) }
-        queues.pushQueued(to: [1], count: 1, countedBy: .zcard, isAlone: false)
+        #expect([reserve(count: 2), reserve(count: 1)] == [1, 2])
+        queues.release(try ticket(1))
+        queues.taken(try ticket(2), .success(Self.element))
+        #expect(effects() == ["2 is served"] && reserve(count: 1) == 1)
+    }
+
+    @Test mutating func `an element is left for an earlier client that the executor cannot serve`() {
+        add(Self.order(1, [.isFirst, .signals]))
+        add(Self.order(2))
+        #expect([reserve(count: 1), reserve(count: 2)] == [nil, 2])
+    }
+
+    @Test mutating func `a reserved client is not answered before its round is, even if it withdraws`() throws {
+        add(Self.order(1))
+        #expect(reserve(count: 1) == 1)
+        queues.end(try ticket(1), with: .nothing)
         #expect(effects() == [])
-        queues.pushQueued(to: [1], count: 2, countedBy: .llen, isAlone: false)
-        #expect(effects() == ["1 takes 1", "2 takes 1"])
-        for client: UInt64 in 1...2 { queues.taken(try ticket(client), .failure(.wrongType)) }
-        #expect(effects() == [] && push(count: 1) == ["1 takes 1"])
+        queues.release(try ticket(1))
+        #expect(effects() == ["1 hears nothing"] && queues.isEmpty)
     }
 
     @Test mutating func `a push during the first look is not missed`() throws {

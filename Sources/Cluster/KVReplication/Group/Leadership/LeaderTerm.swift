@@ -21,6 +21,8 @@ final class LeaderTerm {
     var executor = LeaderExecutor()
     var unloggedRounds = UnloggedRounds()
     var plainWriteCredit = PlainWriteCredit()
+    /// Whether the last round's programs have left no room for a batch that may wake blocked clients.
+    var areWakingWritesOverdue = false
     var coldKeySampling = ColdKeySampling()
     var locks: LockKeeper.State
     var throttle = WriteThrottle()
@@ -39,6 +41,8 @@ final class LeaderTerm {
         proposals = Proposals(entryBytesMax: settings.entryBytesMax, plantedBugs: settings.plantedBugs)
         locks = LockKeeper.State(queue: LockQueue(plantedBugs: settings.plantedBugs))
     }
+
+    var needsRound: Bool { executor.hasWaiting || proposals.filling.firstWakesClients }
 
     /// Returns the requests that are not logged to the router, because this leader cannot serve them.
     func giveBack(in group: GroupReplica) {

@@ -39,18 +39,18 @@ struct ExecutorOutcome {
     }
 
     /// Answers the caller, given the reply to the request's placeholder in the entry.
-    fileprivate func deliver(after reply: borrowing Reply) {
+    fileprivate func deliver(after reply: borrowing Reply, on host: GroupHost) {
         if changesNothing, let error = reply.error { return origin.fail(error.withoutEffect) }
         guard reply.outcome == .done else { return origin.complete(reply) }
-        deliver()
+        guard !afterCommit.isEmpty, case .success(let owned) = answer else { return deliver() }
+        host.answerAfter(afterCommit) { [origin] in owned.lend { origin.complete($0) } }
     }
 
+    /// - Precondition: a successful request has no `afterCommit` actions.
     func deliver() {
         switch answer {
         case .failure(let error): origin.fail(error)
-        case .success(let owned):
-            for action in afterCommit { action() }
-            owned.lend { origin.complete($0) }
+        case .success(let owned): owned.lend { origin.complete($0) }
         }
     }
 }
@@ -60,10 +60,13 @@ final class HeldAnswers: ReplySink {
     private let outcomes: [ExecutorOutcome]
     /// The tracking clients behind all of the round's writes.
     let writers: Writers?
+    private let host: GroupHost
 
-    init(_ outcomes: [ExecutorOutcome], writers: Writers?) { (self.outcomes, self.writers) = (outcomes, writers) }
+    init(_ outcomes: [ExecutorOutcome], writers: Writers?, on host: GroupHost) {
+        (self.outcomes, self.writers, self.host) = (outcomes, writers, host)
+    }
 
     func writers(of tag: UInt64) -> Writers? { writers }
 
-    func complete(_ tag: UInt64, _ reply: borrowing Reply) { outcomes[Int(tag)].deliver(after: reply) }
+    func complete(_ tag: UInt64, _ reply: borrowing Reply) { outcomes[Int(tag)].deliver(after: reply, on: host) }
 }

@@ -22,8 +22,12 @@ final class ExecutorRound: @unchecked Sendable {
     private(set) var outcomes: [ExecutorOutcome] = []
     /// A batch that `Proposals` has lent to this round; it runs after the programs.
     let plainWrites: Proposals.Filling?
-    /// The outcomes of all `plainWrites`; empty if the batch must be logged on its own.
+    /// The outcomes of the `plainWrites` that ran; only a batch that may wake blocked clients can run in part.
     private var plainOutcomes: [ExecutorOutcome] = []
+    /// Set if such a batch has had its turn.
+    private(set) var wakingWrites: WakingWrites?
+    /// Nil if no client was blocked when the round began.
+    private let wakeups: Wakeups<Tablet>?
     /// How many of the programs used several slots.
     private(set) var spanningCount = 0
     /// The length of a string that one of the programs could have written only in pages.
@@ -47,9 +51,10 @@ final class ExecutorRound: @unchecked Sendable {
     private(set) var mustRunAgain = false
     /// Whether a decision has overtaken the round; nil once the worker has ended.
     private let isOvertaken = Mutex<Bool?>(false)
-    /// The tracking client behind each program, and then behind each plain write; set together with `ledger`.
+    /// The tracking client behind each program, and then behind each plain write; empty if no events are recorded.
     private var clients: [Writers?] = []
-    private var ledger: WriterLedger?
+    /// The trial's writes by job, with the job's position in `clients`; empty if there are no `clients`.
+    private var owners: [(writes: Range<Int>, position: Int)] = []
     private var writers: Writers?
     private let millisecondsAhead: UInt64
     private let shortage: DiskShortage?
@@ -59,8 +64,11 @@ final class ExecutorRound: @unchecked Sendable {
         plainWrites: Proposals.Filling?,
         _ trial: GroupTrial<Tablet>,
         millisecondsAhead: UInt64,
-        shortage: DiskShortage?
+        shortage: DiskShortage?,
+        waitingClients: (any WaitingClients)?
     ) {
+        wakeups = waitingClients.map { Wakeups($0, trial) }
+        trial.listsFilledKeys = waitingClients != nil
         (self.plainWrites, self.shortage) = (plainWrites, shortage)
         (self.programs, self.trial, self.millisecondsAhead) = (programs, trial, millisecondsAhead)
     }
@@ -70,9 +78,11 @@ final class ExecutorRound: @unchecked Sendable {
     }
 
     var hasRunPlainWrites: Bool { !plainOutcomes.isEmpty }
+    var plainWriteCount: Int { plainOutcomes.count }
     /// Whether the round has neither writes nor messages, whose order the log must decide.
     var changesNothing: Bool {
         trial.writes.isEmpty && parted == nil && !hasRunPlainWrites && overtakenCount == 0
+            && wakeups?.served.isEmpty != false
             && outcomes.allSatisfy { $0.changesNothing && $0.afterCommit.isEmpty }
     }
 
@@ -85,7 +95,6 @@ final class ExecutorRound: @unchecked Sendable {
         trial.recordEvents(demand)
         guard !demand.isEmpty else { return }
         clients = programs.map(\.origin.writers) + (plainWrites?.origins.map(\.writers) ?? [])
-        ledger = WriterLedger(for: clients)
     }
 
     /// Tells the worker that a decision is logged ahead of the round; returns false if it is too late for that.
@@ -118,39 +127,66 @@ final class ExecutorRound: @unchecked Sendable {
     func run(_ runner: (any ProgramRunner)?, _ clock: some Clock, plantedBugs: PlantedBugs = []) {
         trial.dropAppliedRows()
         let end = clock.monotonicNanoseconds + Self.nanosecondsMax
-        runPrograms(runner, clock, until: end, plantedBugs: plantedBugs)
-        let writeCount = trial.writes.count
+        let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
+        (job.plantedBugs, job.wakeups) = (plantedBugs, wakeups)
+        runPrograms(with: job, runner, clock, until: end)
         // Behind a slow program, the plain writes may be about to time out, which would void the round.
-        if let plainWrites, hasRoom, clock.monotonicNanoseconds < end + Self.nanosecondsMax,
-            let answers = plainWrites.entry.payload.withUnsafeBytes({ trial.run(plainWrites: $0) })
-        {
+        let plainEnd = end + Self.nanosecondsMax
+        if let plainWrites, programs.isEmpty || hasRoom && clock.monotonicNanoseconds < plainEnd {
+            let writeCount = trial.writes.count
+            if plainWrites.wakesClients {
+                wakingWrites = WakingWrites(plainWrites, with: job, on: trial) {
+                    hasRoom && clock.monotonicNanoseconds < plainEnd
+                }
+            }
+            let answers =
+                wakingWrites?.answers ?? plainWrites.entry.payload.withUnsafeBytes { trial.run(plainWrites: $0) } ?? []
+            if let wakingWrites, !clients.isEmpty {
+                owners += wakingWrites.writes.map { ($0.range, programs.count + $0.position) }
+            } else if !clients.isEmpty {
+                noteOwners(of: plainWrites, from: writeCount)
+            }
+            job.serveBlockedClients()
             plainOutcomes = zip(answers, plainWrites.origins).map { ExecutorOutcome(ofPlainWrite: $0, origin: $1) }
-            if ledger != nil { noteWriters(of: plainWrites, trial.writes[writeCount...]) }
         }
-        if ledger != nil { writers = ledger.take()?.result }
+        if !clients.isEmpty, parted == nil { findWriters() }
         endRun()
     }
 
-    /// `writes` has those of the batch's commands that have changed something.
-    private func noteWriters(of batch: Proposals.Filling, _ writes: ArraySlice<GroupTrial<Tablet>.Write>) {
-        var rest = writes
+    /// Finds the batch's commands that have changed something among the writes from `start` on.
+    private func noteOwners(of batch: Proposals.Filling, from start: Int) {
+        var next = start
         batch.entry.payload.forEachCommand { command, request in
-            guard rest.first?.request.elementsEqual(request) == true else { return }
-            ledger?.add(rest.removeFirst().request, of: clients[programs.count + Int(command.ordinal)])
+            guard next < trial.writes.count, trial.writes[next].request.elementsEqual(request) else { return }
+            owners.append((next..<next + 1, programs.count + Int(command.ordinal)))
+            next += 1
         }
     }
 
-    private var hasRoom: Bool { !trial.needsParts && Limit.executorRoundBytes.admits(trial.writtenBytes + 1) }
+    /// Call it while the trial still has its writes.
+    private func findWriters() {
+        let woken = wakeups?.served.map { (writes: $0.writes, client: $0.sink.writers(of: 0)) } ?? []
+        guard var ledger = WriterLedger(for: clients + woken.map(\.client)) else { return }
+        var byWrite = [Writers?](repeating: nil, count: trial.writes.count)
+        // A job's range includes the pops of the clients that it has woken, so those come last.
+        for (writes, client) in owners.map({ (writes: $0.writes, client: clients[$0.position]) }) + woken {
+            for index in writes { byWrite[index] = client }
+        }
+        for (write, client) in zip(trial.writes, byWrite) { ledger.add(write.request, of: client) }
+        writers = ledger.result
+    }
+
+    private var hasRoom: Bool {
+        !trial.needsParts && Limit.executorRoundBytes.admits(trial.writtenBytes + 1) && wakeups?.isBusy != true
+    }
 
     private func runPrograms(
+        with job: ExecutorJob<Tablet>,
         _ runner: (any ProgramRunner)?,
         _ clock: some Clock,
-        until end: UInt64,
-        plantedBugs: PlantedBugs
+        until end: UInt64
     ) {
         outcomes.reserveCapacity(programs.count)
-        let job = ExecutorJob(trial, runner, millisecondsAhead: millisecondsAhead, shortage: shortage)
-        job.plantedBugs = plantedBugs
         var prefetch = DeclaredKeyPrefetch(trial, runner)
         for (position, program) in programs.enumerated() {
             prefetch.prepare(position, of: programs.count) { programs[$0].bytes.withUnsafeBytes($1) }
@@ -169,11 +205,13 @@ final class ExecutorRound: @unchecked Sendable {
                 )
             )
             if case .failure(let error) = answer, let bytes = error.refusedStringBytes { refusedStringBytes = bytes }
-            if ledger != nil {
-                for write in trial.writes[writeCount...] { ledger?.add(write.request, of: clients[position]) }
-            }
+            if !clients.isEmpty { owners.append((writeCount..<trial.writes.count, position)) }
             if trial.spansSlots { spanningCount += 1 }
-            if trial.needsParts { parted = trial.takeParts() }
+            job.serveBlockedClients()
+            if trial.needsParts {
+                if !clients.isEmpty { findWriters() }
+                parted = trial.takeParts()
+            }
             guard hasRoom, clock.monotonicNanoseconds < end else { return }
         }
     }
@@ -181,28 +219,51 @@ final class ExecutorRound: @unchecked Sendable {
     /// Builds the round's entry: one placeholder command for each request that ran, followed by the writes.
     ///
     /// A request is answered when its placeholder is applied.
-    func entry() -> Proposals.Filling {
+    func entry(on host: GroupHost) -> Proposals.Filling {
         var filled = Proposals.Filling()
         filled.entry.reserveCapacity(min(trial.writtenBytes, Self.bytesMax) + 16 * outcomes.count)
         filled.origins.reserveCapacity(outcomes.count)
-        let answers = HeldAnswers(hasRunPlainWrites ? outcomes + plainOutcomes : outcomes, writers: writers)
+        let answers = HeldAnswers(hasRunPlainWrites ? outcomes + plainOutcomes : outcomes, writers: writers, on: host)
         for position in outcomes.indices where outcomes[position].isFinal {
             filled.entry.appendAdvanceTime(shard: programs[position].shard, epoch: programs[position].epoch)
             let deadline = programs[position].origin.deadline
             filled.origins.append(Origin(sink: answers, tag: UInt64(position), deadline: deadline))
         }
         if hasRunPlainWrites, let plainWrites {
-            filled.bytes = plainWrites.bytes
-            plainWrites.entry.payload.forEachCommand { command, _ in
+            plainWrites.entry.payload.forEachCommand { command, request in
                 let position = Int(command.ordinal)
+                guard position < plainOutcomes.count else { return }
+                filled.bytes += request.count
                 let deadline = plainOutcomes[position].origin.deadline
                 filled.entry.appendAdvanceTime(shard: command.shard, epoch: command.epoch)
                 filled.origins.append(Origin(sink: answers, tag: UInt64(outcomes.count + position), deadline: deadline))
             }
         }
+        if let wakeups { addPlaceholders(for: wakeups.served, to: &filled, on: host) }
         for write in trial.writes { filled.entry.append(write.request, shard: write.shard, epoch: write.epoch) }
         parted?.finish(&filled.entry)
         return filled
+    }
+
+    private func addPlaceholders(
+        for served: [Wakeups<Tablet>.Served],
+        to filled: inout Proposals.Filling,
+        on host: GroupHost
+    ) {
+        guard !served.isEmpty else { return }
+        // A client is woken by a write, which has a placeholder.
+        let deadline = filled.origins.last?.deadline ?? .max
+        let answers = HeldAnswers(
+            served.map {
+                ExecutorOutcome(ofPlainWrite: $0.answer, origin: Origin(sink: $0.sink, tag: 0, deadline: deadline))
+            },
+            writers: writers,
+            on: host
+        )
+        for (position, client) in served.enumerated() {
+            filled.entry.appendAdvanceTime(shard: client.shard, epoch: client.epoch)
+            filled.origins.append(Origin(sink: answers, tag: UInt64(position), deadline: deadline))
+        }
     }
 
     /// Leaves a large trial to a worker to free; call it in the job of the home scheduler that ends the round.

@@ -35,8 +35,8 @@ struct ExecutorWorker {
 }
 
 extension GroupReplica {
-    /// Whether the leader executor runs or has programs waiting, so that other writes must wait.
-    var executorHoldsWrites: Bool { executorWorker.isRunning || leaderTerm?.executor.hasWaiting == true }
+    /// Whether the leader executor runs or has work waiting, so that other writes must wait.
+    var executorHoldsWrites: Bool { executorWorker.isRunning || leaderTerm?.needsRound == true }
 
     /// Takes a round back from its worker, possibly after the term that began the round has ended.
     func roundReturned(_ round: ExecutorRound) {

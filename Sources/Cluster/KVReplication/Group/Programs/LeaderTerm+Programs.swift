@@ -42,13 +42,16 @@ extension LeaderTerm {
         else { return }
         let continued = applied == lastIndex ? nil : trialOfLastEntry(in: group)
         guard applied == lastIndex || continued != nil && isNextRoundDue(in: group) else { return }
-        var programs = executor.takeRound(after: group.executorWorker.lastCount)
+        proposals.failStoppedWakingWrites()
+        let wakesClients = proposals.filling.firstWakesClients
+        let skipsPrograms = exchange(&areWakingWritesOverdue, with: false) && wakesClients
+        var programs = skipsPrograms ? [] : executor.takeRound(after: group.executorWorker.lastCount)
         programs.removeAll { program in
             guard !shards.serves(program.shard, program.epoch) else { return false }
             group.returnMoving(program)
             return true
         }
-        let takesPlainWrites = mayRunPlainWrites(in: group)
+        let takesPlainWrites = wakesClients || mayRunPlainWrites(in: group)
         guard !programs.isEmpty || takesPlainWrites, let locate = group.observer?.shardLocator else {
             for program in programs { program.origin.fail(ServiceError(.unavailable, "the leader is still starting")) }
             return group.askForTurn()
@@ -57,14 +60,15 @@ extension LeaderTerm {
         executor.lastTrial = nil
         continued?.continueRound(stamp, applied: applied)
         let plainWrites = takesPlainWrites ? proposals.lendOldest() : nil
-        if let plainWrites { plainWriteCredit.spend(on: plainWrites) }
+        if let plainWrites, !wakesClients { plainWriteCredit.spend(on: plainWrites) }
         plainWriteCredit.earn(programs: programs.count)
         let round = ExecutorRound(
             programs,
             plainWrites: plainWrites,
             continued ?? GroupTrial(group.id, shards.seeds, locate, stamp, limits: group.settings.atomicLimits),
             millisecondsAhead: group.millisecondsAhead,
-            shortage: group.diskShortage
+            shortage: group.diskShortage,
+            waitingClients: group.host.hasWaiters ? group.host.waitingClients : nil
         )
         group.executorWorker.round = round
         round.recordEvents(group.eventDemand)
@@ -189,8 +193,15 @@ extension LeaderTerm {
         executor.putBack(unfinished)
         guard group.isLeader, !group.isQuarantined else { return group.giveBack() }
         let isBatchDone = isValid && round.hasRunPlainWrites
-        let isBatchDeclined = proposals.isLending && !isBatchDone
-        if isBatchDone { proposals.dropLent() } else { proposals.recallLent() }
+        let isBatchDeclined = proposals.isLending && (!isBatchDone || round.wakingWrites?.isNextDeclined == true)
+        if isValid, let run = round.wakingWrites {
+            proposals.recallLent(after: run, group.host.waitingClients)
+        } else if isBatchDone {
+            proposals.dropLent()
+        } else {
+            areWakingWritesOverdue = round.plainWrites?.wakesClients == true
+            proposals.recallLent()
+        }
         if isValid { conclude(round, in: group) }
         for payload in postponed { proposeUpkeep(payload, in: group) }
         proposeRemovals(in: group)
@@ -235,7 +246,7 @@ extension LeaderTerm {
     }
 
     private func proposeEntry(of round: ExecutorRound, in group: GroupReplica) {
-        let filled = round.entry()
+        let filled = round.entry(on: group.host)
         guard !filled.entry.isEmpty else { return }
         guard let index = try? group.propose(filled.entry.payload, for: filled, time: round.entryTime(in: group)) else {
             for origin in filled.origins { origin.fail(Self.logIsFull) }
@@ -244,8 +255,10 @@ extension LeaderTerm {
         for changes in round.changes { group.shards?.machine(of: changes.shard)?.expect(changes) }
         if round.trial.canContinue, index == round.stamp.index { executor.lastTrial = (round.trial, index) }
         if round.hasRunPlainWrites, let plainWrites = round.plainWrites {
-            group.timer.clockProposal(plainWrites, index: index, term: number)
-            group.counters.plainWritesInRounds += UInt64(plainWrites.items.count)
+            if round.plainWriteCount == plainWrites.items.count {
+                group.timer.clockProposal(plainWrites, index: index, term: number)
+            }
+            group.counters.plainWritesInRounds += UInt64(round.plainWriteCount)
         }
         group.counters.programs += UInt64(round.outcomes.count { $0.isFinal })
         group.observer?.spannedSlots(group, count: round.spanningCount)

@@ -12,6 +12,8 @@ struct FillingQueue {
 
     var isEmpty: Bool { count == 0 }
     var first: Proposals.Filling? { count == 1 ? last : earlier.first }
+    /// Whether the oldest entry must run in a round of the leader executor.
+    var firstWakesClients: Bool { count > 1 ? earlier[0].wakesClients : last.wakesClients }
 
     mutating func append(_ entry: Proposals.Filling) {
         if !isEmpty { earlier.append(last) }

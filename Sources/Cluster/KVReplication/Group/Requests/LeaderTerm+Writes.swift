@@ -26,12 +26,6 @@ extension LeaderTerm {
         }
         if locks.isActive, LockKeeper(self, group)?.holds(write: request, origin: origin) == true { return }
         enqueue(request, origin: origin, in: group)
-        if request.item.operation == .collectionWrite, group.host.hasWaiters {
-            let isAlone =
-                group.pendingWriteBytes == request.bytes.count && group.core.log.applied == group.core.lastIndex
-                && !group.executorHoldsWrites && group.heldLocks.isEmpty
-            group.observer?.collectionWriteQueued(request.bytes, isAlone: isAlone)
-        }
     }
 
     /// Queues an admitted write for the log, or for the component that runs it.
@@ -42,7 +36,15 @@ extension LeaderTerm {
             return origin.fail(RequestBatch.outgrownError(bytes: request.bytes.count))
         }
         weigh(request, in: group)
+        if request.item.operation.isCompound, group.host.hasWaiters, wakesClients(request, in: group) {
+            return proposals.add(waking: request, origin: origin)
+        }
         proposals.add(request, origin: origin)
+    }
+
+    @inline(never)
+    private func wakesClients(_ request: RoutedRequest, in group: GroupReplica) -> Bool {
+        group.host.waitingClients?.mayBeWoken(by: request.bytes) == true
     }
 
     @inline(__always)
@@ -129,6 +131,8 @@ extension LeaderTerm {
         guard !proposals.filling.isEmpty, takesWrites(in: group), isUrgent || !isThrottled(in: group) else { return }
         let mayWrite = isUrgent || group.durability.writesInFlight < group.settings.logWritesInFlightMax
         while mayWrite || proposals.filling.count > 1 {
+            // During a pause, the coordinator's steps behind such a batch must not wait for a round.
+            if proposals.filling.firstWakesClients, !pausesExecutor(in: group) { return }
             guard let filled = proposals.takeFilled() else { return }
             let payload = payload(of: filled, in: group)
             guard payload.count <= EntryFormat.payloadBytesMax else {

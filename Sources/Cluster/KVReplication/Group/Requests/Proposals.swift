@@ -29,6 +29,8 @@ struct Proposals {
         var isOfRounds = false
         /// Whether the entry has a heavy write, which may leave no room for the rows of further writes.
         var isClosed = false
+        /// Whether a write may wake a blocked client, so that the batch must run in a round of the leader executor.
+        var wakesClients = false
 
         @inline(__always)
         func isFull(at bytesMax: Int) -> Bool {
@@ -100,7 +102,7 @@ struct Proposals {
             return kept
         }
 
-        fileprivate func requests(in payload: UnsafeRawBufferPointer) -> [RoutedRequest] {
+        func requests(in payload: UnsafeRawBufferPointer) -> [RoutedRequest] {
             var (reader, requests) = (EntryReader(payload), [RoutedRequest]())
             while let command = try? reader.next() {
                 let (bytes, item) = (command.request(in: payload), items[Int(command.ordinal)])
@@ -130,6 +132,7 @@ struct Proposals {
     private var lastEntry = (count: 0, bytes: 0)
     /// How many bytes of stored values one entry may touch; a single write may exceed this limit.
     static let entryWeightMax = 2 << 20
+    private static let writesBeforeWakingMax = 64
     /// An estimate of how many bytes of stored values the current entry touches.
     private var weight = 0
     private var scale = WriteScale()
@@ -151,6 +154,19 @@ struct Proposals {
         if weight > Self.entryWeightMax { filling.last.isClosed = true }
         if request.item.joinsPrevious, request.item.operation != .put { filling.last.mayOverflow = true }
         bytes += request.bytes.count
+    }
+
+    /// Like `add(_:origin:)`, for a write that may wake a blocked client.
+    @inline(never)
+    mutating func add(waking request: RoutedRequest, origin: Origin) {
+        // Many earlier writes are cheaper in an ordinary entry.
+        if !request.item.joinsPrevious, !filling.last.wakesClients,
+            filling.last.items.count > Self.writesBeforeWakingMax
+        {
+            beginEntry()
+        }
+        add(request, origin: origin)
+        filling.last.wakesClients = true
     }
 
     /// Adds a step of one of the coordinator's rounds, in an entry that holds no clients' writes.
@@ -193,7 +209,7 @@ struct Proposals {
         let start = last.items.lastIndex { !$0.joinsPrevious } ?? 0
         return last.entry.payload.withUnsafeBytes { payload in
             let writes = zip(last.requests(in: payload), last.origins)
-            var kept = Filling(mayOverflow: last.mayOverflow)
+            var kept = Filling(mayOverflow: last.mayOverflow, wakesClients: last.wakesClients)
             for (request, origin) in writes.prefix(start) { kept.add(request, origin: origin) }
             filling.popLast()
             if start > 0 { filling.append(kept) }
@@ -280,6 +296,17 @@ struct Proposals {
     /// False once the lent batch has been recalled; the round that ran it must then not be logged.
     var isLending: Bool { lent != nil }
 
+    /// Fails the stopped writes of the batches that would be lent because they may wake blocked clients.
+    mutating func failStoppedWakingWrites() {
+        while filling.firstWakesClients, filling.first?.origins.mayStopWrites == true, let batch = filling.popFirst() {
+            forget(bytes: batch.bytes)
+            var kept = batch.withoutStopped()
+            guard !kept.items.isEmpty else { continue }
+            (kept.wakesClients, kept.isClosed) = (true, batch.isClosed)
+            return putBack([kept])
+        }
+    }
+
     mutating func lendOldest() -> Filling? {
         precondition(!isLending, "two rounds have borrowed writes")
         lent = filling.popFirst()
@@ -291,5 +318,15 @@ struct Proposals {
     mutating func recallLent() { if isLending, let batch = lent.take() { filling.prepend(contentsOf: [batch]) } }
 
     /// Removes the lent batch, because its round now answers its callers.
-    mutating func dropLent() { if let batch = lent.take() { forget(bytes: batch.bytes) } }
+    @discardableResult
+    mutating func dropLent() -> Filling? {
+        if let count = lent?.bytes { forget(bytes: count) }
+        return lent.take()
+    }
+
+    /// Puts the writes of a dropped batch back at the front of the queue.
+    mutating func putBack(_ parts: [Filling]) {
+        filling.prepend(contentsOf: parts)
+        bytes += parts.reduce(0) { $0 + $1.bytes }
+    }
 }

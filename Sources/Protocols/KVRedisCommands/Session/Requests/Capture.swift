@@ -32,6 +32,8 @@ final class Capture {
     var changesNothing = false
     /// Whether the commands only read, so that they were not tried for size limits before they ran.
     var onlyReads = false
+    /// Whether one of the commands is XREAD, which would end its reply early in the log.
+    var readsStreams = false
     /// Whether a command may trim a list or a stream.
     var mayTrim = false
     /// Whether one of the commands is known to use several groups.
@@ -46,6 +48,10 @@ final class Capture {
     var actions: [@Sendable () -> Void] = []
     /// The positions in `actions` of those that a retry must not repeat, because they reach beyond the connection.
     var unrepeatableActions: Set<Int> = []
+    /// The commands of a transaction whose messages this node is to publish, each with its position in `actions`.
+    var messages: [(action: Int, words: [[UInt8]])] = []
+    /// How many of the parts the client has not sent; they write no reply.
+    var hiddenCount = 0
     /// Whether the request is in a KV.SESSION, so that its reply may be that of an earlier attempt.
     var isInSession = false
     /// Whether the reply is that of an earlier attempt.
@@ -68,12 +74,13 @@ final class Capture {
         (answerBytes, refusal) = (0, nil)
     }
 
-    /// Runs the deferred actions, if the reply that was written reported success.
-    func runActions() {
-        guard hasTakenEffect else { return }
+    /// Runs the deferred actions, if the reply that was written reported success; returns whether there were any.
+    func runActions() -> Bool {
+        guard hasTakenEffect, !actions.isEmpty else { return false }
         for (position, action) in actions.enumerated() where !isReplay || !unrepeatableActions.contains(position) {
             action()
         }
+        return true
     }
 
     /// A read's error that is not its own; nothing has to be undone, but the deferred actions must not run.
@@ -127,7 +134,7 @@ extension ByteBuffer {
         capture.hasTakenEffect = true
         if capture.isInSession { capture.adopt(attemptOf: reply) }
         let start = writerIndex
-        if !capture.isSingle { writeArrayHead(capture.parts.count) }
+        if !capture.isSingle { writeArrayHead(capture.parts.count - capture.hiddenCount) }
         // All commands see one time. The coordinator reports the time at which it ran them.
         let time = reply.integer > SessionStamp.replayMark ? UInt64(reply.integer) : now()
         var writer = CaptureWriter(capture, isRESP3: isRESP3, time: time)

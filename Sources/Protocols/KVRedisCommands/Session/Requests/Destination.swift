@@ -104,6 +104,8 @@ struct Destination: SessionPart {
     /// Sends the transaction that is being captured straight to the coordinator.
     func noteSeveralGroups() { state.capture?.spansGroups = true }
 
+    func noteStreamRead() { state.capture?.readsStreams = true }
+
     /// Adds a script to the transaction; `add` is told whether an earlier call already has the source.
     func addScript(_ script: CachedScript, _ add: (_ isShared: Bool) throws(RESPError) -> Void) throws(RESPError) {
         let isShared = state.capture?.scripts.contains(script.digest) == true && service.shardLayout.hasSequences
@@ -164,6 +166,21 @@ struct Destination: SessionPart {
         if let capture = state.capture { capture.unrepeatableActions.insert(capture.actions.count) }
         afterCommit(action)
     }
+
+    /// Notes that the transaction's next action publishes a message; `words` are those of its command.
+    func noteMessage(_ words: [[UInt8]]) {
+        if let capture = state.capture, !capture.isSingle { capture.messages.append((capture.actions.count, words)) }
+    }
+
+    /// Cancels the actions that publish the transaction's messages so far, and returns their commands' words.
+    func takeMessages() -> [[UInt8]] {
+        guard let capture = state.capture, !capture.messages.isEmpty else { return [] }
+        for message in capture.messages { capture.actions[message.action] = {} }
+        return exchange(&capture.messages, with: []).flatMap(\.words)
+    }
+
+    /// Leaves the last command out of the count of the transaction's replies.
+    func hideLastReply() { state.capture?.hiddenCount += 1 }
 
     // MARK: Capturing
 
@@ -230,7 +247,7 @@ struct Destination: SessionPart {
         capture.onlyReads = batch.onlyReads(from: first)
         capture.changesNothing = stamp == nil && capture.onlyReads
         var route = batch.atomicRoute(from: first, in: service.shardLayout)
-        if capture.checksAbsence, route == .transaction { route = .tried }
+        if route == .transaction, capture.checksAbsence || capture.readsStreams && !mayBeUnlogged { route = .tried }
         let detail = Aggregate(parts: 1, keepsValues: false)
         detail.capture = capture
         let isUnloggedTransaction = route == .transaction && mayBeUnlogged && capture.changesNothing

@@ -90,8 +90,8 @@ struct SequencePlan: Equatable {
             isDivisible = isDivisible && next.mayOvertake && !(hasRead && next.mayReturnRemoved)
             (hasRead, hasMessage) = (hasRead || next.kind == .read, hasMessage || next.publishesHere)
             guard inAnyPlace || hasOnePlace || isDivisible else { break }
-            // Only on its ordinary path does a push serve the blocked clients before the next command runs.
-            if let slot = next.poppedSlot, let push = jobs.firstIndex(where: { $0.pushedSlot == slot }) {
+            // Unlike a group's leader, the coordinator does not serve blocked clients between its jobs.
+            if inAnyPlace, let slot = next.poppedSlot, let push = jobs.firstIndex(where: { $0.pushedSlot == slot }) {
                 return Array(jobs[..<push])
             }
             if next.kind != jobs[runStart].kind || next.kind == .alone { runStart = jobs.count }

@@ -1,6 +1,7 @@
 import KVAccess
 import KVBase
 import KVRequests
+import KVService
 import NIOCore
 
 /// Holds the dispatched commands that must wait for earlier ones, and sends them in as few steps as possible.
@@ -17,10 +18,14 @@ struct Sequencer: SessionPart {
         fileprivate var last: WaitingCommand?
         fileprivate var byteCount = 0
         fileprivate var openSequenceCount = 0
+        fileprivate var messages = Messages.delivered
         fileprivate var pace = SequencePace()
         /// The functions as they were after this many bytes of input had arrived.
         fileprivate var catalog: (known: KnownCatalog, receivedBytes: Int)?
     }
+
+    /// The state of the messages that the connection has published at this node.
+    fileprivate enum Messages { case delivered, published, awaited }
 
     let session: RedisSession
 
@@ -63,6 +68,27 @@ struct Sequencer: SessionPart {
         session.sequencerState.catalog = (catalog, receivedBytes)
     }
 
+    // MARK: Messages
+
+    /// Notes that the connection may have published a message at this node.
+    func noteMessage() { session.sequencerState.messages = .published }
+
+    /// Whether the next step must wait, because a script's messages from the leader could overtake earlier ones.
+    @inline(never)
+    private func awaitsMessages(before first: WaitingCommand) -> Bool {
+        guard session.sequencerState.messages == .published else { return true }
+        guard !first.isMessage, waiting.contains(where: { $0.hasScript(in: session) }) else { return false }
+        let delivery = shared.messages.hub.awaitDelivery {
+            loop.eventLoop.execute {
+                guard !session.isClosed else { return }
+                session.sequencerState.messages = .delivered
+                session.markDirty()
+            }
+        }
+        session.sequencerState.messages = delivery == nil ? .delivered : .awaited
+        return delivery != nil
+    }
+
     // MARK: Steps
 
     /// Starts the steps whose turn has come.
@@ -75,6 +101,7 @@ struct Sequencer: SessionPart {
             if session.writeGuard.isActive { session.writeGuard.judgeWaitingCommands() }
             let isPaused = shared.oversight.restraints.isAny && shared.oversight.pause.holds(session, isWrite: true)
             if isPaused, !first.isAdmittedInPause, first.isMessage || session.replies.mayWrite(first.number) { return }
+            if session.sequencerState.messages != .delivered, awaitsMessages(before: first) { return }
             if waiting.count > 1, !isPaused, session.sequencerState.pace.beginStep(), sendSequences() { return }
             takeOrdinaryPath(first)
             // Replies that came immediately must be written before the next step; they have scheduled a turn.

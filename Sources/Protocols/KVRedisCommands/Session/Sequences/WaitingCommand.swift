@@ -45,6 +45,15 @@ final class WaitingCommand: @unchecked Sendable {
 
     var isMessage: Bool { if case .message = work { true } else { false } }
 
+    /// - Precondition: the command is unanswered.
+    func hasScript(in session: RedisSession) -> Bool {
+        switch work {
+        case .script, .unresolvedScript: true
+        case .requests: session.replies[aggregateOf: number]?.capture?.scripts.isEmpty == false
+        case .message, .error: false
+        }
+    }
+
     var reach: CommandReach {
         switch work {
         case .requests(let requests, _): CommandReach(requests)
@@ -76,8 +85,7 @@ final class WaitingCommand: @unchecked Sendable {
             else { return nil }
             // A later write may have to wait for an uncertain one, and a sequence saves that wait.
             var job = SequencePlan.Job(kind: mayMeetLimit ? .alone : kind, place: Self.place(of: requests, in: layout))
-            // Scripts have converted replies.
-            job.mayPublishAtLeader = detail?.capture?.parts.contains { $0.shape == .converted } ?? false
+            job.mayPublishAtLeader = detail?.capture?.scripts.isEmpty == false
             job.publishesHere = hasActions
             switch session.table.entries[Int(session.replies[number].command)].collectionCommand {
             case .lpush, .rpush, .zadd: job.pushedSlot = requests.items[0].slot

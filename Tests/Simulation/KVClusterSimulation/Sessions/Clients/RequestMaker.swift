@@ -147,7 +147,7 @@ final class RequestMaker {
             if hasScripts, random.chance(0.1) { return script(on: pool) }
             return .command(command(on: pool, isSimple: !hasScripts))
         }
-        if !staysAtLowLevel, random.chance(0.1) { steps.append(.command(publish())) }
+        if !staysAtLowLevel, random.chance(0.1) { steps.insert(.command(publish()), at: id % (steps.count + 1)) }
         return .transaction(steps, id: id)
     }
 

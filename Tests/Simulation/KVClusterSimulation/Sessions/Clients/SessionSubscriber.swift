@@ -39,7 +39,7 @@ final class SessionSubscriber {
             }
         }
         var received: Set<String> = []
-        var lastArrivals: [[Int]: Int] = [:]
+        var lastArrivals: [[Int]: (arrived: Int, step: Int)] = [:]
         for (message, subscription, time) in deliveries {
             guard let (exchange, step) = senders[message] else { throw violation("nobody sent \(message)", nil) }
             guard received.insert(message).inserted else { throw violation("\(message) arrived twice", exchange) }
@@ -49,10 +49,12 @@ final class SessionSubscriber {
             if exchange.reply?.errorLine == nil, exchange.reply != nil {
                 exchange.answered = min(exchange.answered, time)
             }
-            // A script's messages may overtake the connection's other messages, and so may those of its transaction.
-            guard !exchange.request.steps.contains(where: \.isScript) else { continue }
-            let before = lastArrivals.updateValue(exchange.arrived, forKey: [subscription, exchange.connection]) ?? 0
-            guard before < exchange.arrived else {
+            // A script with an unknown outcome may run at the leader after the connection's later requests.
+            if exchange.reply?.isUnknownOutcome != false, exchange.request.steps.contains(where: \.isScript) {
+                continue
+            }
+            let place = (exchange.arrived, step)
+            guard lastArrivals.updateValue(place, forKey: [subscription, exchange.connection]) ?? (0, 0) < place else {
                 throw violation("\(message) arrived after a later message", exchange)
             }
         }

@@ -1,0 +1,65 @@
+import KVBase
+import KVSimulation
+import Testing
+
+@testable import KVClusterSimulation
+
+/// Checks that a connection's messages keep their order, although scripts publish at the leader.
+@Suite struct MessageOrderTests {
+    private let publisher = ScriptedRedis.follower
+    private let subscriber = NodeID(3)
+
+    private func script(_ message: Int, keys: String = "1 b") -> String {
+        // Only spaces separate the words of a command.
+        let source = "for\t_,key\tin\tipairs(KEYS)do\tredis.call('incr',key)end;redis.call('publish','news',ARGV[1])"
+        return "EVAL \(source) \(keys) \(message)"
+    }
+
+    /// Sends a pipeline while one node's link to the subscriber is slow, and returns the messages in their order.
+    private func messages(
+        of pipeline: [String],
+        count: Int,
+        delaying slow: NodeID,
+        isDivided: Bool = false
+    ) throws -> [String] {
+        let redis = try ScriptedRedis(isDivided: isDivided)
+        try redis.ask(["SUBSCRIBE news"], at: subscriber)
+        redis.placed.hold { [subscriber] in $0.from == slow && $0.to == subscriber }
+        redis.send(pipeline, at: publisher)
+        try redis.placed.run(for: .milliseconds(40))
+        redis.placed.release()
+        #expect(try redis.replies(at: publisher).allSatisfy { $0.errorLine == nil })
+        return try redis.pushes(count, at: subscriber).map { $0.element(2).description }
+    }
+
+    @Test(arguments: [ScriptedRedis.leader, ScriptedRedis.follower]) func `scripts and PUBLISH keep their order`(
+        slow: NodeID
+    ) throws {
+        let pipeline = ["PUBLISH news 1", script(2), "PUBLISH news 3", script(4), script(5, keys: "0"), script(6)]
+        #expect(try messages(of: pipeline, count: 6, delaying: slow) == (1...6).map(String.init))
+    }
+
+    @Test(arguments: [ScriptedRedis.leader, ScriptedRedis.follower])
+    func `a transaction's messages keep their order around its scripts`(slow: NodeID) throws {
+        let pipeline = [
+            "MULTI", "SET x 1", "PUBLISH news 1", "EXEC",
+            "MULTI", "PUBLISH news 2", script(3), "PUBLISH news 4", script(5), "PUBLISH news 6", "EXEC", script(7),
+        ]
+        #expect(try messages(of: pipeline, count: 7, delaying: slow) == (1...7).map(String.init))
+    }
+
+    @Test func `a script at the coordinator is not overtaken`() throws {
+        let pipeline = [script(1, keys: "2 b c"), "PUBLISH news 2"]
+        #expect(try messages(of: pipeline, count: 2, delaying: ScriptedRedis.leader, isDivided: true) == ["1", "2"])
+    }
+
+    @Test func `a frozen subscriber's node does not make a script fail`() throws {
+        let redis = try ScriptedRedis()
+        try redis.ask(["SUBSCRIBE news"], at: subscriber)
+        redis.placed.pause(subscriber)
+        #expect(try redis.ask([script(1)], at: publisher) == [.null])
+        let start = redis.placed.world.now
+        #expect(try redis.ask([script(2)], at: publisher) == [.null])
+        #expect(redis.placed.world.now - start < 50_000_000)
+    }
+}
