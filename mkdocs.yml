@@ -35,6 +35,7 @@ nav:
       - Emergencies: operations/emergency.md
       - Runbook: operations/runbook.md
       - Upgrade: operations/upgrade.md
+      - Changelog: changelog.md
       - Monitoring: operations/monitoring.md
       - Why is it slow?: operations/slowness.md
       - Members: operations/members.md

@@ -12,9 +12,11 @@ struct Page {
     let path: String
     let text: String
 
-    /// The README, CONTRIBUTING and every page under docs.
+    /// The README, the changelog, CONTRIBUTING and every page under docs.
     static func all() throws -> [Page] {
-        try (["README.md", "CONTRIBUTING.md"] + SourceTree.paths(in: "docs").filter { $0.hasSuffix(".md") }).map(read)
+        try
+            (["README.md", "CHANGELOG.md", "CONTRIBUTING.md"]
+            + SourceTree.paths(in: "docs").filter { $0.hasSuffix(".md") }).map(read)
     }
 
     static func read(_ path: String) throws -> Page {

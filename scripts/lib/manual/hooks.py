@@ -21,7 +21,7 @@ from mkdocs.structure.toc import get_toc  # type: ignore[import-not-found]
 
 ROOT = Path(__file__).resolve().parents[3]
 # Pages outside docs, by their names in mkdocs.yml.
-OUTSIDE_PAGES = {"overview.md": "README.md", "contributing.md": "CONTRIBUTING.md"}
+OUTSIDE_PAGES = {"overview.md": "README.md", "changelog.md": "CHANGELOG.md", "contributing.md": "CONTRIBUTING.md"}
 LUNR = {"lunr.js": "/usr/share/javascript/lunr/lunr.js", "lunr-licence.txt": "/usr/share/doc/libjs-lunr/copyright"}
 TOPICS = Path(__file__).with_name("topics.toml")
 HEADING = re.compile(r"<h([1-6])>(.*?)</h\1>")
