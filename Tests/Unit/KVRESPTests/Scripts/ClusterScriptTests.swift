@@ -43,6 +43,12 @@ import Testing
         #expect(try names(harness.call("EXEC")) == own)
     }
 
+    @Test func `without keys is not redirected inside MULTI, and fits any slot`() throws {
+        #expect(try harness.pipeline("MULTI", "EVAL return(1) 0", "SET a 1", "EXEC").hasSuffix("*2 :1 +OK"))
+        harness.service.follow(NodeID(2))
+        #expect(try harness.pipeline("MULTI", "EVAL return(1) 0", "EXEC").hasSuffix("*1 :1"))
+    }
+
     @Test func `continues a scan with the slots that it began with`() throws {
         var (cursor, seen) = ("0", [String]())
         repeat {

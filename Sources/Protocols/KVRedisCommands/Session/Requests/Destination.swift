@@ -235,8 +235,14 @@ struct Destination: SessionPart {
             throw .line("EXECABORT a session cannot hold a transaction of over \(limits)")
         }
         let (slot, items) = (batch.items[first].slot, batch.items.indices[first...])
-        let hasOneSlot = items.allSatisfy { batch.items[$0].slot == slot }
+        var hasOneSlot = items.allSatisfy { batch.items[$0].slot == slot }
         let isSimple = items.allSatisfy { batch.items[$0].operation.mayBeInTransaction }
+        if !isSimple, shared.settings.isRedirecting {
+            // A script without keys has no slot, and a client may send it to any master.
+            let slots = Set(keySlots(from: first))
+            hasOneSlot = slots.count <= 1
+            if slots.isEmpty { batch.redirects = false }
+        }
         guard hasOneSlot && isSimple || stamp == nil, hasOneSlot || !shared.settings.isRedirecting else {
             batch.removeItems(from: first)
             throw hasOneSlot
@@ -259,7 +265,8 @@ struct Destination: SessionPart {
             _ = batch.joinAsTransaction(from: first, flags: isUnloggedTransaction ? .allOrNothing : [], tag: tag)
             if let stamp { batch.putLastInSession(stamp, flags: route == .tried ? .triedFirst : []) }
         } else {
-            let isCoordinated = capture.spansGroups || (!hasOneSlot && spansGroups(from: first))
+            let isCoordinated =
+                capture.spansGroups || (!hasOneSlot && service.shardLayout.needsCoordinator(for: keySlots(from: first)))
             if route == .tried {
                 batch.joinForExecutor(from: first, tag: tag)
             } else {
@@ -272,12 +279,10 @@ struct Destination: SessionPart {
         if route != .transaction || !capture.unrepeatableActions.isEmpty { session.pipeline.sendLastAlone() }
     }
 
-    private func spansGroups(from first: Int) -> Bool {
-        // Ignore scripts without keys. They are routed by the empty key, whose slot 0 says nothing about the groups
-        // that they use.
-        service.shardLayout.needsCoordinator(
-            for: batch.items[first...].lazy.filter { $0.operation != .program || $0.slot.rawValue != 0 }.map { $0.slot }
-        )
+    /// The slots of the batch's requests from index `first` on, without those of scripts that have no keys.
+    private func keySlots(from first: Int) -> some Sequence<Slot> {
+        // Such a script is routed by the empty key, whose slot 0 says nothing about the keys that it uses.
+        batch.items[first...].lazy.filter { $0.operation != .program || $0.slot.rawValue != 0 }.map { $0.slot }
     }
 
     // MARK: Long commands
