@@ -18,6 +18,8 @@ package final class SocketListener: @unchecked Sendable {
     private let sets: [SocketSet]
     private let handler: Handler
     private var policy: AcceptPolicy
+    /// Nil if sockets are opened as soon as they are accepted.
+    private var order: ConnectionOrder?
     private var nextSet = 0
     private var isClosed = false
 
@@ -25,7 +27,8 @@ package final class SocketListener: @unchecked Sendable {
 
     /// Starts listening; if `port` is 0, the system chooses one.
     ///
-    /// With `isPaused`, connections wait in the backlog until `resume`.
+    /// With `isPaused`, connections wait in the backlog until `resume`. With `keepsOrder`, a connection is opened only
+    /// after the input of those that had closed before it has been read.
     /// - Throws: the system's error if the address cannot be bound.
     package init(
         host: String,
@@ -34,11 +37,14 @@ package final class SocketListener: @unchecked Sendable {
         keepAliveDelay: Duration,
         policy: AcceptPolicy,
         isPaused: Bool = false,
+        keepsOrder: Bool = false,
         handler: @escaping Handler
     ) async throws {
         sets = try await EventLoopFuture.whenAllSucceed(group.makeIterator().map(SocketSet.of), on: group.any()).get()
         let socket = try await SharedSocket(listeningOn: host, port, for: 1, by: sets[0].eventLoop)
         (address, descriptor, self.policy, self.handler) = (socket.address, socket.descriptors[0], policy, handler)
+        // One loop serves a closed connection before a new one anyway.
+        if keepsOrder, sets.count > 1 { order = ConnectionOrder(sets) { self.handOver($0, hasEnded: $1) } }
         do {
             // Connections inherit these options.
             try setOption(of: descriptor, CInt(IPPROTO_TCP), TCP_NODELAY, to: 1)
@@ -46,6 +52,7 @@ package final class SocketListener: @unchecked Sendable {
             try await eventLoop.submit { [self] in try sets[0].add(self, as: descriptor, for: isPaused ? [] : .readable)
             }.get()
         } catch {
+            order = nil
             socket.close()
             throw error
         }
@@ -63,9 +70,14 @@ package final class SocketListener: @unchecked Sendable {
     package func resume() { if !isClosed { sets[0].watch(descriptor, for: .readable) } }
 
     /// Like `stop`, on `eventLoop`.
-    package func close() { if !exchange(&isClosed, with: true) { sets[0].close(descriptor) } }
+    package func close() {
+        guard !exchange(&isClosed, with: true) else { return }
+        sets[0].close(descriptor)
+        order = nil
+    }
 
     func accept() {
+        defer { order?.beginRound() }
         for _ in 0..<Self.acceptsMax {
             guard policy.mayAccept(at: address) else { return pause() }
             var peer = sockaddr_storage()
@@ -75,11 +87,19 @@ package final class SocketListener: @unchecked Sendable {
                 if error.errnoCode != EAGAIN, policy.pauses(after: error, at: address) { pause() }
                 return
             }
-            handOver(accepted, from: SocketAddress(stored: peer))
+            let connection = (accepted, SocketAddress(stored: peer))
+            if let order { order.add(connection) } else { handOver(connection, hasEnded: false) }
         }
     }
 
-    private func handOver(_ socket: CInt, from peer: SocketAddress?) {
+    private func handOver(_ accepted: ConnectionOrder.Accepted, hasEnded: Bool) {
+        let (socket, peer) = accepted
+        guard !hasEnded else {
+            // Its input is read here and now, before the next socket is opened.
+            let stream = SocketStream(socket, in: sets[0], local: SocketAddress(localEndOf: socket), remote: peer)
+            handler(stream)
+            return sets[0].serve(stream, [.readable, .inputEnded])
+        }
         let set = sets[nextSet]
         nextSet = (nextSet + 1) % sets.count
         set.eventLoop.execute { [handler] in

@@ -136,6 +136,23 @@ final class SocketSet: @unchecked Sendable {
         }
     }
 
+    /// Serves the streams whose other side has finished sending, ahead of their turn.
+    func serveEndedStreams() {
+        eventLoop.assertInEventLoop()
+        guard !isClosed else { return }
+        for event in UnsafeBufferPointer(start: events, count: Int(kv_epoll_poll(descriptor, events))) {
+            let conditions = SocketConditions(rawValue: event.conditions)
+            guard conditions.isBroken || conditions.contains(.inputEnded) else { continue }
+            if let stream = streams[Int(event.descriptor)] { serve(stream, conditions) }
+        }
+    }
+
+    /// If the stream also waits in `ready`, that later turn finds nothing to do.
+    func serve(_ stream: SocketStream, _ conditions: SocketConditions) {
+        _ = stream.noteReady(conditions)
+        stream.handle(readingInto: &buffer)
+    }
+
     func closeAll() {
         eventLoop.assertInEventLoop()
         isClosed = true

@@ -70,6 +70,7 @@ package final class RESPServer: Sendable {
             on: group,
             keepAliveDelay: shared.settings.keepAliveDelay,
             policy: AcceptPolicy(shared.logger, shared.acceptFailures),
+            keepsOrder: true,
             handler: adopt
         )
         listeners.withLock { $0.append(listener) }

@@ -45,7 +45,8 @@ final class Departures: Sendable {
     func release(_ places: [Place], of number: UInt64, isLast: Bool) {
         wakeWaiters(of: number) { state in
             for place in places {
-                state.writers[place]?.removeAll { $0 == number }
+                let position = state.writers[place]?.partitionPoint { $0 >= number } ?? 0
+                state.writers[place]?.remove(at: position)
                 if state.writers[place]?.isEmpty == true { state.writers[place] = nil }
             }
             if isLast { state.entries[number] = nil }
@@ -75,14 +76,14 @@ final class Departures: Sendable {
         passingQueued: Bool
     ) -> UInt64? {
         state.withLock { state in
-            func isInTheWay(_ number: UInt64) -> Bool {
-                number < horizon && !(passingQueued && state.entries[number]?.isQueued == true)
-            }
+            func isInTheWay(_ number: UInt64) -> Bool { !passingQueued || state.entries[number]?.isQueued == false }
             let places: [Place] = reach.slots + [nil]
             let numbers =
                 reach.extent == .all
-                ? state.entries.keys.filter(isInTheWay)
-                : places.compactMap { state.writers[$0]?.last(where: isInTheWay) }
+                ? state.entries.keys.filter { $0 < horizon && isInTheWay($0) }
+                : places.compactMap { state.writers[$0] }.compactMap { writers in
+                    writers[..<writers.partitionPoint { $0 >= horizon }].last(where: isInTheWay)
+                }
             guard let last = numbers.max() else { return nil }
             state.entries[last]?.waiters[ObjectIdentifier(session)] = session
             return last

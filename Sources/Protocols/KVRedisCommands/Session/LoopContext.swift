@@ -107,7 +107,8 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
         return batch.joins && !Limit.directViewKeys.admits(batch.items.count)
     }
 
-    private func submitTurn() {
+    /// Submits the requests of this turn so far.
+    func submitTurn() {
         guard !turn.isEmpty else { return }
         // A service may answer immediately, and a reply can make a session submit again.
         var leaving = exchange(&turn, with: TurnBatch())

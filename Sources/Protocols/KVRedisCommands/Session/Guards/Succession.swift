@@ -94,8 +94,8 @@ struct Succession: SessionPart {
             state.departure = nil
         } else if !departure.isQueued, !session.reader.isPaused, session.pipeline.hasOnlyPlainWrites {
             departure.isQueued = true
-            // The loop submits the writes of this turn first.
-            loop.eventLoop.execute { [departures, number = departure.number] in departures.noteQueued(number) }
+            loop.submitTurn()
+            departures.noteQueued(departure.number)
         }
     }
 
