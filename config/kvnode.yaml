@@ -122,6 +122,10 @@ resp:
   # majority.
   # Takes true or false. Environment: KVNODE_RESP_COORDINATE_PIPELINES.
   coordinate_pipelines: true
+  # Undoes the writes and messages of a script or function that raises an error, although Redis keeps them. The
+  # node that runs the script decides, so set the same value on all nodes.
+  # Takes true or false. Environment: KVNODE_RESP_ROLL_BACK_SCRIPTS.
+  roll_back_scripts: false
 
 # The listener for Redis Cluster clients. It redirects them (MOVED) to the leader of a key's shard.
 # resp_cluster:
@@ -233,10 +237,10 @@ etcd:
   # Takes text of 1 to 4096 bytes. Environment: KVNODE_ETCD_CLIENT_CA.
   # Default: Clients need no certificate.
   # client_ca: "/etc/kv/etcd-clients.pem"
-  # Admits only administrators, and users whose grant or key pattern starts with etcd:. Otherwise, a right to
-  # all keys, such as ~*, also covers the keyspaces. Use the same value on all nodes.
+  # Admits only administrators, and users whose grant or key pattern starts with etcd:. If false, a right to all
+  # keys, such as ~*, also covers the keyspaces. Use the same value on all nodes.
   # Takes true or false. Environment: KVNODE_ETCD_EXPLICIT_GRANTS.
-  explicit_grants: false
+  explicit_grants: true
   # How long old versions are kept. With 0ms, they stay until a client compacts them, as Kubernetes does. Use
   # the same value on all nodes.
   # Takes a duration from 0ms to 8760h. Environment: KVNODE_ETCD_RETENTION.
@@ -297,9 +301,9 @@ tls:
   # Takes a duration from 100ms to 1h. Environment: KVNODE_TLS_RELOAD_INTERVAL.
   reload_interval: 10s
   # Refuses the ciphers of TLS 1.2 that lack forward secrecy. If this is off, the node warns when a client uses
-  # one. 'kvctl init' turns it on.
+  # one.
   # Takes true or false. Environment: KVNODE_TLS_REQUIRE_FORWARD_SECRECY.
-  require_forward_secrecy: false
+  require_forward_secrecy: true
 
 # Authentication. See 'kvctl user' and docs/operations/security.md.
 auth:
