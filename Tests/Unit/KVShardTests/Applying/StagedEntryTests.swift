@@ -43,6 +43,7 @@ import Testing
         entry.etcdNews = EtcdNews(state: EtcdState(), leases: [])
         entry.events.append(.set, .empty)
         entry.noteRemoval(of: .empty)
+        entry.eventSources = [EventSource(ordinal: 0, bytes: 0..<1)]
         (entry.expiredCount, entry.evictedCount, entry.recordedChanges) = (1, 1, [1])
         let refusal = entry.failedAsFull()
         entry.replies = [refusal]
@@ -86,7 +87,7 @@ import Testing
         try changeEverything(in: &entry)
         savepoint.restore(&entry, keepsPages: false)
         let ofAttempt: Set = ["fetched", "hasFetched", "requests", "isReady", "missing", "missingHeads"]
-        let ofReplies: Set = ["arena", "replies", "faults"]
+        let ofReplies: Set = ["arena", "replies", "faults", "eventSources"]
         let ofOtherRequests: Set = ["lock", "etcdWriter", "etcdNews", "evictedCount"]
         let kept = Self.inputs.union(Self.scratch).union(ofAttempt).union(ofReplies).union(ofOtherRequests)
         #expect(properties(equal: false, entry, begun()) == kept)
