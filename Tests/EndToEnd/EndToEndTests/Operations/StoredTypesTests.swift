@@ -177,7 +177,7 @@ private enum StoredValue: Equatable, Decodable, CustomStringConvertible {
         if container.decodeNil() {
             self = .null
         } else if let text = try? container.decode(String.self) {
-            self = .bytes(try text.unicodeScalars.map { try #require(UInt8(exactly: $0.value)) })
+            self = .bytes(Array(try #require(text.data(using: .isoLatin1))))
         } else if let number = try? container.decode(Int64.self) {
             self = .number(number)
         } else {
