@@ -125,7 +125,7 @@ extension CommandRun {
         let key = Bytes(Array(pattern[..<star]) + member + suffix[..<(arrow ?? suffix.endIndex)])
         // The checks of a command cover only the text before the `*`, and a member could complete the reserved bytes.
         // Such a pattern has no hash tag, so it is tried before it is logged. Logged commands must apply as they did.
-        if workspace.context.isTrial, Database.isReserved(key), !Database.isReserved(pattern) {
+        if workspace.context.isTrial, Database.isReserved(key), Database(of: pattern) == .first {
             throw ServiceError.reservedKey
         }
         guard key.count <= Limits.keyBytesMax, Database(of: key) != .system, let row = try workspace.row(of: key) else {
