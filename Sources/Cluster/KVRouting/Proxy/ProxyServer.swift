@@ -58,12 +58,18 @@ package final class ProxyServer: @unchecked Sendable {
         }
         (proxy.items, proxy.pushedBytesMax) = (batch.items, core.host.answers.limits.pushedReplyBytesMax)
         if requests.group == .scanPositions {
+            // The answer to a probe must follow the writes that were forwarded before it, and precede all later ones.
+            router.sendForwarded()
             cursors.serveScanPositions(batch, to: proxy)
+            proxy.sendReplies()
             core.turnEnd.ask()
             return
         }
-        let unread = refusals[node] ?? addRefusals(of: node)
-        (proxy.refusals, proxy.firstArrival) = ((unread, unread.oldest), router.takeArrivals(batch.items.count))
+        // An older node may answer a probe after a client's reaction to the error, and that write must run.
+        if core.understandsWriters(node) {
+            let unread = refusals[node] ?? addRefusals(of: node)
+            (proxy.refusals, proxy.firstArrival) = ((unread, unread.oldest), router.takeArrivals(batch.items.count))
+        }
         // Check again for transactions that span shards: the sender may not know yet that there are several data
         // groups.
         if let undivided = router.withoutDivided(batch, to: proxy) { batch = undivided }
