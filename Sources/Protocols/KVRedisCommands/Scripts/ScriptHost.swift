@@ -19,9 +19,10 @@ enum ScriptOutcome {
 }
 
 /// The commands that a script may call in Redis, but not in kv.
-private let commandsOnlyInRedis: Set = [
-    "flushall", "flushdb", "lastsave", "lolwut", "migrate", "randomkey", "slowlog", "swapdb",
-]
+private let commandsOnlyInRedis = Set(unsupportedGroups.flatMap(\.commands)).union([
+    "flushall", "flushdb", "lastsave", "lolwut", "migrate", "randomkey", "slowlog", "swapdb", "memory|doctor",
+    "memory|malloc-stats", "memory|purge", "memory|stats", "object|freq", "object|idletime",
+])
 
 /// Runs a script once, and serves its commands from `keys`.
 final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
@@ -189,6 +190,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         }
         output.withUnsafeReadableBytes { bytes in
             if let attempt { buffers.tally.add(attempt.index, isAdmitted: attempt.isAdmitted, reply: bytes) }
+            if bytes.first == UInt8(ascii: "-") { note(errorReply: bytes, to: request) }
             if !hasValue { reply.set(bytes) }
         }
         return Self.callSteps + (handledBytes - before) >> 8
@@ -225,24 +227,26 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         session.shared.table.unsupportedLine(arguments.shown(0, bytesMax: 128).lowercased())
     }
 
-    /// The error for a command that scripts cannot call; `redis.pcall` can catch it, to try another command.
-    private func refuse(_ arguments: Arguments, _ line: String) -> RESPError {
-        if commandsOnlyInRedis.contains(arguments.shown(0, bytesMax: 128).lowercased()) { lackedCommandLine = line }
-        return .own(line)
+    /// Remembers the error of a command that only Redis allows; `redis.pcall` can catch it, to try another command.
+    @inline(never)
+    private func note(errorReply: UnsafeRawBufferPointer, to request: ScriptRequest) {
+        let words = request.words.prefix(2).map { String(decoding: $0.prefix(32), as: UTF8.self).lowercased() }
+        guard !commandsOnlyInRedis.isDisjoint(with: [words[0], words.joined(separator: "|")]) else { return }
+        lackedCommandLine = String(decoding: errorReply.dropFirst().dropLast(2), as: UTF8.self)
     }
 
     /// `redis.call` and `redis.pcall`.
     private func perform(_ arguments: Arguments, of request: ScriptRequest, _ reply: ScriptReplyArena) throws {
         let (table, isRESP3) = (session.shared.table, request.isRESP3)
         guard let index = table.find(arguments[0]) else {
-            throw refuse(arguments, refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
+            throw RESPError.own(refusal(of: arguments) ?? "ERR Unknown Redis command called from script")
         }
         attempt = (index, false)
         let entry = table.entries[index]
         let listsKeys = !entry.isPlainInScripts && (arguments.matches(0, "KEYS") || arguments.matches(0, "SCAN"))
         let asksServer = entry.flags.contains(.alone) && ScriptInfo.answers(arguments)
         if !entry.isPlainInScripts, let reason = table.commands[index].reasonAgainstScripts, !listsKeys, !asksServer {
-            throw refuse(arguments, "ERR This Redis command is not allowed from script: \(reason)")
+            throw RESPError.own("ERR This Redis command is not allowed from script: \(reason)")
         }
         guard entry.accepts(argumentCount: arguments.count) else {
             throw RESPError.own("ERR Wrong number of args calling Redis command from script")
