@@ -96,6 +96,7 @@ struct Dispatcher: SessionPart {
             refuseForeignProtocol(arguments)
         } else {
             session.transaction.markRefused()
+            if let reach = CommandReach(unsupported: arguments) { session.writeGuard.noteRefusal(reach) }
             session.destination.replyError(unknownCommandLine(arguments))
         }
         return true
