@@ -28,7 +28,8 @@ struct CommandGate: SessionPart {
     func restrain(_ index: Int, _ arguments: Arguments) -> Bool? {
         if isRefusedAsBusy(index, arguments) { return true }
         if shared.oversight.pause.isOn, isHeldByPause(index, arguments) { return false }
-        if shared.oversight.restraints.contains(.departures),
+        // A pause holds the writes of closed connections too, and reads must go on meanwhile.
+        if shared.oversight.restraints.contains(.departures), !shared.oversight.pause.isOn,
             let isRefused = session.succession.restrain(index, arguments)
         {
             return isRefused

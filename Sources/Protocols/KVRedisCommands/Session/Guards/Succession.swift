@@ -58,12 +58,20 @@ struct Succession: SessionPart {
 
     /// Announces the writes that the session has yet to finish, now that its input has ended.
     func depart() {
-        guard !hasDeparted, !session.isClosed, !session.isAborted, !session.replies.isEmpty || session.reader.isPaused
+        guard !hasDeparted, !session.isClosed, !session.isAborted, !awaitsClient,
+            !session.replies.isEmpty || session.reader.isPaused
         else { return }
-        let writes = LeftWrites(dispatchedWrites() + session.reader.unreadWrites())
+        // A client that has not logged in must not hold up all keys.
+        let unread = session.reader.unreadWrites().filter { $0.reach.extent != .all || !service.isLocked }
+        let writes = LeftWrites(dispatchedWrites() + unread)
         guard !writes.isEmpty else { return }
         state.departure = Departure(departures.add(writingTo: writes.places), writes)
     }
+
+    /// Whether the client has closed only its side, and sets the pace by reading; others must not wait for that.
+    ///
+    /// If the client has closed completely, the replies cause a reset, and `depart` is called again.
+    private var awaitsClient: Bool { !session.hasClientLeft && session.backlog.isSocketFull }
 
     private func dispatchedWrites() -> [(reach: CommandReach, end: LeftWrites.End)] {
         let replies = session.replies
@@ -87,6 +95,7 @@ struct Succession: SessionPart {
     @inline(never)
     func noteProgress() {
         guard let departure = state.departure else { return }
+        guard !awaitsClient else { return withdraw() }
         if let handled = session.reader.handledBytes { noteCommand(at: handled) }
         let finished = departure.writes.takeFinished(head: session.replies.head)
         if !finished.isEmpty { departures.release(finished, of: departure.number, isLast: departure.writes.isEmpty) }
@@ -102,6 +111,10 @@ struct Succession: SessionPart {
     /// Ends all waits for this session and of this session.
     func end() {
         stopWaiting()
+        withdraw()
+    }
+
+    private func withdraw() {
         guard let departure = state.departure.take() else { return }
         departures.release(departure.writes.places, of: departure.number, isLast: true)
     }
