@@ -66,6 +66,9 @@ extension FakeService.State {
     /// The fake keeps all keys in one dictionary, so slots matter only for collection pages.
     private mutating func across(_ request: Request) throws -> FakeReply {
         guard case .collection(let collection) = request.body else { return try compound(request) }
+        var context = context
+        // A node tries such a command before it logs it.
+        context.isTrial = collection.hasKeyPatterns
         return store(try CollectionEngine.run(collection, in: nil, on: self, context))
     }
 

@@ -40,6 +40,15 @@ struct ReservedKeyTests {
         #expect(try harness.send(encode(["SORT", "list", "GET", "%"], with: pattern)).contains("reserved bytes"))
     }
 
+    @Test(arguments: [("PING", 0), ("KV.STOREDKEYS", 0), ("KV.STOREDKEYS", 8)])
+    func `a member cannot complete the prefix of a SORT pattern`(first: String, count: Int) throws {
+        _ = try harness.pipeline(first)
+        _ = try harness.send(encode(["SADD", "set", "%"], with: Array(stored.dropFirst(count))))
+        let pattern = Array(stored.prefix(count)) + Array("*".utf8)
+        let reply = try harness.send(encode(["SORT_RO", "set", "ALPHA", "GET", "%"], with: pattern))
+        #expect(reply.contains("reserved bytes"))
+    }
+
     @Test func `values and the keys of other databases may start with those bytes`() throws {
         #expect(try ask("SET", "own", "%") == "+OK\r\n")
         _ = try harness.pipeline("SELECT 2")

@@ -68,6 +68,21 @@ struct ClosedConnectionTests {
         #expect(harness.text("k") == "old")
     }
 
+    @Test func `nobody waits for a client that has closed only its side, and reads nothing`() throws {
+        harness.service.hold()
+        _ = try harness.pipeline("GET other", "DBSIZE", "SET k old")
+        harness.service.serveWithoutHolding()
+        harness.setWritable(false)
+        try harness.channel.fakeStream().endInput()
+        #expect(try harness.pipeline("SET k new", on: next) == "+OK")
+    }
+
+    @Test func `a read does not wait for a closed connection's write that a pause holds`() throws {
+        _ = try harness.pipeline("CLIENT PAUSE 100000 WRITE", on: next)
+        try leave("SET k old")
+        #expect(try harness.pipeline("GET k", on: next) == "$-1")
+    }
+
     @Test func `clients that write and close keep their order, and do not wait for each other's commits`() throws {
         harness.service.hold()
         for number in 1...5 {

@@ -43,6 +43,12 @@ struct RefusedWriteTests {
         #expect(harness.registry.exposition().contains("reason=\"failed_write\"} 2"))
     }
 
+    @Test(arguments: ["SWAPDB 0 1", "MIGRATE host 1 {t}k 0 100 COPY", "ARSET {t}k 0 v"])
+    func `a write behind a command that kv lacks does not run`(first: String) throws {
+        #expect(try harness.pipeline(first, "DEL {t}k").contains("the write was not run"))
+        #expect(try harness.pipeline("NOSUCHCOMMAND {t}k", "DEL {t}k").hasSuffix(":1"))
+    }
+
     @Test(arguments: ["SET {t}k %", "MSET a % {t}k 2", "RENAME {t}k %", "MULTI\r\nINCR {t}k\r\nSET a %\r\nEXEC"])
     func `a write behind one that the listener refuses does not run`(first: String) throws {
         let commands = "\(first)\r\nDEL {t}k".replacing("%", with: String(repeating: "x", count: 2_000))

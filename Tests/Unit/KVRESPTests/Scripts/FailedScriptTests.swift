@@ -53,7 +53,13 @@ import Testing
     }
 
     /// The fake service undoes no transaction; `AtomicLimitTests` covers that on a node.
-    @Test(arguments: [Path.leader, .withoutKeys, .function], ["redis.call('RANDOMKEY')", "string.rep('x', 1e9)"])
+    @Test(
+        arguments: [Path.leader, .withoutKeys, .function],
+        [
+            "redis.call('RANDOMKEY')", "redis.call('OBJECT', 'IDLETIME', 'n')", "redis.call('MEMORY', 'STATS')",
+            "redis.call('VCARD', 'v')", "string.rep('x', 1e9)",
+        ]
+    )
     func `loses them if Redis would have continued`(_ path: Path, _ ending: String) throws {
         let (reply, count, isPublished) = try effects(of: ending, on: path)
         #expect(reply.hasPrefix("-") && count == "$2 10" && !isPublished)
