@@ -104,10 +104,14 @@ import Testing
     func `keeps the order of writes that leave before the turn ends`(lengths: [Int]) throws {
         let (session, replies) = try open()
         defer { session.closeNow() }
-        for length in lengths { burst("APPEND", "k", String(repeating: "x", count: length), to: session) }
-        #expect(service.counts.requests == lengths.count - 1)
+        for (index, length) in lengths.enumerated() {
+            burst("SET", "k\(index)", String(repeating: "x", count: length), to: session)
+            burst("INCR", "n", to: session)
+        }
+        // Only the commands behind the last long value still wait.
+        #expect(service.counts.requests == 2 * lengths.count - 3)
         loop.run()
-        let totals = lengths.indices.map { ":\(lengths[...$0].reduce(0, +))" }
+        let totals = lengths.indices.map { "+OK :\($0 + 1)" }
         #expect(words(replies) == totals.joined(separator: " "))
     }
 

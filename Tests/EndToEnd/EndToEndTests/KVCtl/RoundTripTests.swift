@@ -219,7 +219,7 @@ extension EndToEnd {
                 }
                 // Writing the first byte again moves the catalog into pages, as an earlier release's import did.
                 let key = Database.system.stored("functions".utf8)
-                try client.run("SETBIT raises-the-level 200000000 1", "DEL raises-the-level")
+                try client.run("SETBIT raises-the-level 200000000 1", "DEL raises-the-level", "KV.STOREDKEYS")
                 let answer = try client.ask([Array("SETRANGE".utf8), key, [0x30], [1]])
                 try #require(!answer.description.hasPrefix("-"))
                 let export = try cluster.kvctl("export", cluster.folder.file("all.rdb").path)

@@ -119,7 +119,7 @@ import Testing
         #expect(harness.service.featureLevel < FeatureLevel.largeRemovals)
     }
 
-    @Test func `a refused trim is not repeated behind a later write, but the next one raises the level`() throws {
+    @Test func `a refused trim in a pipeline is not repeated, but the next one raises the level`() throws {
         let harness = try upgraded()
         harness.service.hold()
         harness.service.fail(with: .changesTooMuch)
@@ -128,7 +128,7 @@ import Testing
         _ = try harness.call("RPUSH", "l", "a", "b")
         harness.service.release()
         let replies = try harness.received()
-        #expect(replies.hasPrefix("-") && replies.hasSuffix(":2\r\n"))
+        #expect(replies.hasPrefix("-") && replies.contains("the write was not run"))
         #expect(harness.service.featureLevel < FeatureLevel.largeRemovals)
         _ = try harness.call("LTRIM", "l", "0", "0")
         #expect(harness.service.featureLevel == FeatureLevel.largeRemovals)

@@ -76,7 +76,7 @@ final class DataLimitTests {
     }
 
     @Test func `a key with a database's prefix is held to that database's limit`() throws {
-        try client.ask("CONFIG SET maxmemory 0")
+        try client.ask("CONFIG SET maxmemory 0; KV.STOREDKEYS")
         let third = try #require(Database(3))
         func ask(_ words: String, full: Database?) throws -> String {
             var status = EvictionStatus()

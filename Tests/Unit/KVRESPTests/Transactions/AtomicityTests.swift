@@ -17,9 +17,11 @@ import Testing
 
     @Test(arguments: ["MGET a b", "EXISTS a b", "TOUCH a b", "DEL a b", "UNLINK a b", "EVAL error() 2 {t}a {t}b"])
     func `join their requests`(line: String) throws {
+        // A script that is rolled back sends nothing after its reads.
+        let harness = try RESPHarness { $0.scripts.rollsBackErrors = true }
         // At this level, a script reads its keys at the client's node.
         harness.service.featureLevel = FeatureLevel.collections
-        try send(line)
+        _ = try harness.send(encode(line: line))
         #expect(harness.service.lastItems.map(\.joinsPrevious) == [false, true])
     }
 

@@ -64,6 +64,7 @@ final class UnreadRefusals: @unchecked Sendable {
     func endTurn() -> (any ReplySink)? {
         guard !current.isEmpty else { return nil }
         current = current.seal()
+        // SENDABLE: the answer arrives on the home scheduler.
         nonisolated(unsafe) let later = current
         return CallbackSink { [self] _ in if later.number > oldest.number { oldest = later } }
     }
