@@ -177,8 +177,9 @@ struct ScriptProgram {
         // Skip the digest, the source, the function, the user and the credential version.
         for _ in 0..<4 { _ = try reader.readLengthPrefixed() }
         _ = try reader.readVarint()
+        let count = try reader.readVarint()
         var keys: [[UInt8]] = []
-        for _ in 0..<(try reader.readVarint()) { keys.append(database.stored(try reader.readLengthPrefixed())) }
+        while keys.count < count, !reader.isAtEnd { keys.append(database.stored(try reader.readLengthPrefixed())) }
         return keys
     }
 
