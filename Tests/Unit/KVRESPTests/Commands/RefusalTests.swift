@@ -21,6 +21,6 @@ import Testing
         let key = FunctionCatalog.key
         let push = Array("*3\r\n$5\r\nRPUSH\r\n$1\r\nl\r\n$\(key.count)\r\n".utf8) + key + Array("\r\n".utf8)
         #expect(try guarded.harness.send(push, on: root.channel) == ":1\r\n")
-        #expect(try root.ask("SORT l BY nosort GET *") == "*1 $-1")
+        #expect(try root.ask("SORT l BY nosort GET *").contains("cannot start with the reserved bytes"))
     }
 }
