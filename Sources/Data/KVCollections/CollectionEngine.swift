@@ -59,7 +59,7 @@ package enum CollectionEngine {
             let collection = try StoredCollection(listing.key, row, run.workspace)
             guard listing.columns != .pages else { return try run.emitPage(listing, collection) }
             try run.emit(listing, of: collection)
-            if run.rest == nil { try run.emit(streams: listing.laterStreams) }
+            if run.rest == nil { try StreamReadRun(run: run).emit(streams: listing.laterStreams) }
         }
     }
 

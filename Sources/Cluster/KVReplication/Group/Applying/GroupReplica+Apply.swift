@@ -118,7 +118,7 @@ extension GroupReplica {
         let demand = shards?.demandAhead ?? eventDemand
         shards?.record(demand)
         let mayHaveWriters = !origins.isEmpty && (!demand.isEmpty || core.role != .leader)
-        let toTrackers = !mayHaveWriters || !reportChangesEarly(of: entry, origins, demand)
+        let toTrackers = !mayHaveWriters || !EarlyChanges.report(of: entry, origins, demand, in: self)
         let transactions = shift.milliseconds > 0 ? transactions(in: entry) : []
         do {
             let outcome = try machine.apply(entry, wantsReplies: !origins.isEmpty) { position, reply in

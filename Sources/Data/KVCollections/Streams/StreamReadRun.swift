@@ -1,11 +1,6 @@
 import KVBase
 package import KVRequests
 
-// These implementations of XREAD and XREADGROUP never block.
-//
-// A logged command ends its reply at the limits in `StreamFormat`, as it does in every release. A read that may exceed
-// them therefore runs outside the log, or in the leader executor, which then logs the changed rows instead.
-
 extension ServiceError {
     /// Tells the leader executor to run an XREADGROUP again with `CommandContext.logsRows`.
     package static var exceedsLoggedRead: ServiceError {
@@ -22,27 +17,34 @@ private struct StreamSource {
     let after: StreamID?
 }
 
-extension CommandRun {
-    /// XREAD and XREADGROUP.
-    func readStreams() throws {
+/// Answers XREAD and XREADGROUP, and never blocks.
+///
+/// A logged command ends its reply at the limits in `StreamFormat`, as it does in every release. A read that may exceed
+/// them therefore runs outside the log, or in the leader executor, which then logs the changed rows instead.
+struct StreamReadRun {
+    let run: CommandRun
+
+    private var arguments: CallArguments { run.arguments }
+
+    func answer() throws {
         let options = try readOptions()
         let sources = try options.keys.compactMap { try source(at: $0, options) }
-        if options.group == nil, workspace.context.stopsAtDamage { return try list(sources, options) }
+        if options.group == nil, run.workspace.context.stopsAtDamage { return try list(sources, options) }
         var (streamCount, entryCount) = (0, 0)
-        try replyWithHeader {
+        try run.replyWithHeader {
             for source in sources {
-                let start = result.count
-                reply(.row)
-                try reply(key: source.stream.records.key)
+                let start = run.result.count
+                run.reply(.row)
+                try run.reply(key: source.stream.records.key)
                 var count: Int?
-                try replyWithHeader {
+                try run.replyWithHeader {
                     count = try read(source, options, after: entryCount)
                     return [.array(count ?? 0)]
                 }
                 if let count {
                     (streamCount, entryCount) = (streamCount + 1, entryCount + count)
                 } else {
-                    result.removeLast(result.count - start)
+                    run.result.removeLast(run.result.count - start)
                 }
             }
             return [streamCount == 0 ? .nullArray : .table(streamCount)]
@@ -55,7 +57,7 @@ extension CommandRun {
             let ranks = try source.stream.entries(after: source.after ?? .max).prefix(options.countMax)
             return ranks.isEmpty ? nil : Listing(key: source.stream.records.key, columns: .entries, ranks: ranks)
         }
-        reply(streams.isEmpty ? .nullArray : .table(streams.count))
+        run.reply(streams.isEmpty ? .nullArray : .table(streams.count))
         // With BLOCK, the reply goes to a waiting client's node, which takes only one part.
         if options.blockMilliseconds != nil { return try emitWhole(streams) }
         try emit(streams: streams)
@@ -64,7 +66,7 @@ extension CommandRun {
     private func emitWhole(_ streams: [Listing]) throws {
         for listing in streams {
             let stream = try begin(listing)
-            try stream.forEach(listing.ranks) { (entry: StreamEntry) in try reply(entry: entry) }
+            try stream.forEach(listing.ranks) { (entry: StreamEntry) in try run.reply(entry: entry) }
         }
     }
 
@@ -72,22 +74,22 @@ extension CommandRun {
     func emit(streams: [Listing]) throws {
         for (position, listing) in streams.enumerated() {
             let stream = try begin(listing)
-            if result.count < workspace.context.partBytes {
-                try emit(listing, of: stream.records)
+            if run.result.count < run.workspace.context.partBytes {
+                try run.emit(listing, of: stream.records)
             } else {
-                rest = listing
+                run.rest = listing
             }
-            guard rest != nil else { continue }
-            rest?.laterStreams = Array(streams[(position + 1)...])
+            guard run.rest != nil else { continue }
+            run.rest?.laterStreams = Array(streams[(position + 1)...])
             return
         }
     }
 
     private func begin(_ listing: Listing) throws -> StoredStream {
-        guard let collection = try read(listing.key, .stream) else { throw DecodingError.inconsistent("no key") }
-        reply(.row)
-        try reply(key: listing.key)
-        reply(.array(listing.ranks.count))
+        guard let collection = try run.read(listing.key, .stream) else { throw DecodingError.inconsistent("no key") }
+        run.reply(.row)
+        try run.reply(key: listing.key)
+        run.reply(.array(listing.ranks.count))
         return try StoredStream(collection)
     }
 
@@ -97,16 +99,16 @@ extension CommandRun {
     /// error would stop a consumer with a backlog for good.
     private func extent(ofNewEntries areNew: Bool, consumer: Bytes) -> (bytes: Int, count: Int) {
         let logged = (bytes: StreamFormat.replyBytesMax, count: StreamFormat.deliveriesMax)
-        guard workspace.context.logsRows else { return logged }
+        guard run.workspace.context.logsRows else { return logged }
         guard areNew else { return (.max, .max) }
         // Each delivery adds two records, one of which has the consumer's name.
-        let granted = workspace.allowance.bytes
+        let granted = run.workspace.allowance.bytes
         return (max(logged.bytes, granted - 4_096), max(logged.count, granted / (128 + 2 * consumer.count)))
     }
 
     /// Refuses a reply that would end early, if the command is only being tried.
     private func noteEarlyEnd(ofNewEntries areNew: Bool) throws {
-        let context = workspace.context
+        let context = run.workspace.context
         guard context.isTrial, !context.logsRows else { return }
         if context.stopsAtDamage { throw ServiceError.exceedsLoggedRead }
         // The command is part of a request that is logged whole, such as one in a session.
@@ -116,7 +118,7 @@ extension CommandRun {
     private func readOptions() throws -> StreamReadOptions {
         let ends = arguments.reduce(into: [0]) { $0.append($0[$0.count - 1] + $1.count) }
         return try Array(arguments.joined()).withUnsafeBytes { bytes in
-            try StreamReadOptions(command, count: arguments.count) {
+            try StreamReadOptions(run.command, count: arguments.count) {
                 UnsafeRawBufferPointer(rebasing: bytes[ends[$0]..<ends[$0 + 1]])
             }
         }
@@ -125,7 +127,7 @@ extension CommandRun {
     /// Validates one stream key and its id argument; returns nil if the command is XREAD and the key does not exist.
     private func source(at index: Int, _ options: StreamReadOptions) throws -> StreamSource? {
         let (key, text) = (arguments[index], arguments[index + options.keys.count])
-        let stream = try stream(key)
+        let stream = try run.stream(key)
         guard let group = options.group else {
             let after = try position(text, in: stream)
             return stream.map { StreamSource(stream: $0, after: after) }
@@ -140,7 +142,7 @@ extension CommandRun {
                     + "would just return an empty result set."
             )
         }
-        let after = text.matches(">") ? .max : try streamID(text)
+        let after = text.matches(">") ? .max : try run.streamID(text)
         return StreamSource(stream: stream, after: after == .max ? nil : after)
     }
 
@@ -153,7 +155,7 @@ extension CommandRun {
                 "The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option."
             )
         }
-        return try streamID(text)
+        return try run.streamID(text)
     }
 
     /// Adds one stream's entries to the reply, and returns how many were added.
@@ -171,7 +173,7 @@ extension CommandRun {
         // Reopen the stream: if the command lists this key twice, the first read may have changed its state.
         let current = try StoredStream(stream.records)
         guard let group = try current.group(arguments[index]) else { return nil }
-        var consumer = try consumer(arguments[index + 1], of: group, in: current)
+        var consumer = try run.consumer(arguments[index + 1], of: group, in: current)
         let extent = extent(ofNewEntries: source.after == nil, consumer: arguments[index + 1])
         let countMax = max(0, extent.count - earlier)
         let count: Int
@@ -207,8 +209,8 @@ extension CommandRun {
     ) throws -> [StreamID] {
         var ids: [StreamID] = []
         try stream.visit(ranks) { (entry: StreamEntry) in
-            guard hasRoom(for: entry, after: earlier + ids.count, bytesMax: bytesMax) else { return false }
-            try reply(entry: entry)
+            guard run.hasRoom(for: entry, after: earlier + ids.count, bytesMax: bytesMax) else { return false }
+            try run.reply(entry: entry)
             ids.append(entry.id)
             return true
         }
@@ -248,15 +250,15 @@ extension CommandRun {
         var count = 0
         for owned in try stream.all(ranks, as: OwnedEntry.self) {
             let entry = try stream.entry(owned.id)
-            guard hasRoom(for: entry, after: earlier + count, bytesMax: bytesMax) else { break }
+            guard run.hasRoom(for: entry, after: earlier + count, bytesMax: bytesMax) else { break }
             count += 1
             guard entry != nil else {
-                reply(.array(2))
-                try reply(id: owned.id)
-                reply(.nullArray)
+                run.reply(.array(2))
+                try run.reply(id: owned.id)
+                run.reply(.nullArray)
                 continue
             }
-            try reply(entry: entry)
+            try run.reply(entry: entry)
             var pending = try stream.pending(owned)
             (pending.deliveredAt, pending.deliveries) = (stream.now, pending.deliveries.incremented)
             try stream.put(pending)
@@ -266,14 +268,14 @@ extension CommandRun {
 
     /// Tells a blocked client whether reading would find anything; see `CollectionCommand.xready`.
     func countReadyEntries() throws {
-        let stream = try stream(arguments[0])
+        let stream = try run.stream(arguments[0])
         guard arguments.count > 2 else {
-            let id = try streamID(arguments[1])
-            return reply(try stream?.entries(after: id).isEmpty == false)
+            let id = try run.streamID(arguments[1])
+            return run.reply(try stream?.entries(after: id).isEmpty == false)
         }
         guard let stream, let group = try stream.group(arguments[2]) else {
             throw ServiceError.noKeyOrGroup(arguments[0], arguments[2], isReading: true)
         }
-        reply(try stream.entries(after: group.lastID).count)
+        run.reply(try stream.entries(after: group.lastID).count)
     }
 }
