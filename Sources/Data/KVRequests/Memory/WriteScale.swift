@@ -26,6 +26,8 @@ package struct WriteScale {
 
     /// How many of the bytes estimated so far are based on known sizes rather than guesses.
     package private(set) var certainBytes = 0
+    /// How many of the writes store their key's old value again; a short value adds nothing to the estimate.
+    package private(set) var rewriteCount = 0
     /// The bytes already counted for each bitmap key.
     ///
     /// A log entry writes a bitmap only once, however many commands change it.
@@ -68,6 +70,10 @@ package struct WriteScale {
     /// Adds a request and returns its weight: the estimated extra memory in bytes.
     package mutating func add(_ bytes: UnsafeRawBufferPointer, _ stored: (UnsafeRawBufferPointer) -> Stored) -> Int {
         guard let request = try? Request(bytes, from: .logged) else { return 0 }
+        switch request.operation {
+        case .expire, .append, .setRange, .rename: rewriteCount += 1
+        default: break
+        }
         switch request.body {
         case .put, .delete: return request.flags.contains(.returnPrevious) ? weigh(stored(request.key)) : 0
         case .rename(_, let options):

@@ -65,6 +65,23 @@ struct ProposalsTests {
         #expect(counts == [16, 16, 8])
     }
 
+    @Test func `writes that store short values again never fill an entry's rows`() {
+        let valueBytes = 16_000
+        var (proposals, batch) = (Proposals(entryBytesMax: 1 << 20), RequestBatch())
+        Array("key".utf8).withUnsafeBytes { batch.expire($0, .after(milliseconds: 1_000), tag: 0) }
+        batch.bytes.withUnsafeBytes { bytes in
+            let request = RoutedRequest(bytes: bytes, item: batch.items[0], shard: ShardID(0), epoch: Epoch(1))
+            for tag: UInt64 in 0..<3_000 {
+                proposals.weigh(request) { _ in .bytes(valueBytes) }
+                proposals.add(request, origin: Origin(sink: listener, tag: tag, deadline: 100))
+            }
+        }
+        var counts: [Int] = []
+        while let entry = proposals.takeFilled() { counts.append(entry.items.count) }
+        #expect(counts.reduce(0, +) == 3_000)
+        #expect(counts.allSatisfy { $0 * valueBytes < Limit.entryRowBytes.value / 2 })
+    }
+
     @Test func `each origin keeps its sink and its numbers when sinks alternate`() {
         let other = Listener()
         var origins = OriginList()

@@ -132,6 +132,8 @@ struct Proposals {
     private var lastEntry = (count: 0, bytes: 0)
     /// How many bytes of stored values one entry may touch; a single write may exceed this limit.
     static let entryWeightMax = 2 << 20
+    /// The least weight of a write that stores an old value again; thousands of short values would fill an entry too.
+    private static let rewriteWeightMin = entryWeightMax / 256
     private static let writesBeforeWakingMax = 64
     /// An estimate of how many bytes of stored values the current entry touches.
     private var weight = 0
@@ -238,13 +240,22 @@ struct Proposals {
     mutating func weigh(_ request: RoutedRequest, _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored) {
         let mayBegin = !request.item.joinsPrevious
         if filling.isEmpty || mayBegin && filling.last.isFull(at: entryBytesMax) { beginEntry() }
-        let added = scale.add(request.bytes, stored)
+        let added = addWeight(of: request, stored)
         if mayBegin, weight > 0, added > 0, weight + added > Self.entryWeightMax {
             beginEntry()
-            weight = scale.add(request.bytes, stored)
+            weight = addWeight(of: request, stored)
         } else {
             weight += added
         }
+    }
+
+    private mutating func addWeight(
+        of request: RoutedRequest,
+        _ stored: (UnsafeRawBufferPointer) -> WriteScale.Stored
+    ) -> Int {
+        let before = scale.rewriteCount
+        let bytes = scale.add(request.bytes, stored)
+        return max(bytes, (scale.rewriteCount - before) * Self.rewriteWeightMin)
     }
 
     private mutating func beginEntry() {

@@ -22,7 +22,7 @@ struct RefusalAudit {
     /// Looks for a write that ran although the node had received it behind a refused write to one of its keys.
     private func findUnstoppedWrite() -> SimulationViolation? {
         for refused in history.exchanges where refused.request.commands.contains(where: { !$0.neverHasEffect }) {
-            // If the writes of others have filled an entry, the connection's next write may be logged already.
+            // A seed shrinks an entry's room for rows, but not the weights by which the leader keeps entries below it.
             guard let reply = refused.reply, reply.isRefusal, !reply.followsFailure, !refused.wasAbandoned,
                 !Limit.named(by: reply.errorLine ?? "").contains(.entryRowBytes),
                 case let keys = refused.request.declaredKeys(where: { _ in true })
