@@ -87,14 +87,28 @@ enum NetworkTargets {
             arriving: stride(from: 1 + Int(first) % 7, to: stream.count, by: 1 + Int(first) % 5) + [stream.count]
         )
         require(whole == cut, "\(whole) whole, \(cut) in pieces")
+        let (unread, unreadCut) = (parseUnread([stream]), parseUnread(stream.map { [$0] }))
+        require(unread == unreadCut, "unread commands: \(unread) whole, \(unreadCut) in pieces")
     }
 
-    private static func parse(_ stream: [UInt8], arriving ends: some Sequence<Int>) -> Parsed {
+    private static func parseUnread(_ pieces: [[UInt8]]) -> [Int: [[UInt8]]] {
+        let chunks = CircularBuffer(pieces.map { ByteBuffer(bytes: $0) })
+        var unread = UnreadCommands(ByteBuffer(), at: 0, before: chunks, smallParser(), within: nil)
+        var commands: [Int: [[UInt8]]] = [:]
+        while !unread.readSlice({ words, offset in commands[offset] = (0..<words.count).map { Array(words[$0]) } }) {}
+        return commands
+    }
+
+    private static func smallParser() -> RequestParser {
         var settings = RESPSettings(node: NodeID(1), softwareVersion: "0") { 0 }
         settings.inlineBytesMax = 64
         settings.argumentsMax = 64
         settings.commandBytesMax = 4096
-        var parser = RequestParser(settings, plainBytesMax: 16)
+        return RequestParser(settings, plainBytesMax: 16)
+    }
+
+    private static func parse(_ stream: [UInt8], arriving ends: some Sequence<Int>) -> Parsed {
+        var parser = smallParser()
         var parsed = Parsed()
         var start = 0
         for end in ends {

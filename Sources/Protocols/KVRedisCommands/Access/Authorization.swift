@@ -98,6 +98,20 @@ struct Authorization: SessionPart {
         return RuleCheck.shared.denial(of: index, arguments, in: database, by: permit)
     }
 
+    /// Whether the user's rights may let a write change something; it sends and records nothing.
+    func allowsWrite(_ index: Int, _ arguments: Arguments) -> Bool {
+        switch role {
+        case .free: return true
+        case .locked: return false
+        case .selectors: return denial(of: index, arguments, in: database) == nil
+        case .grants:
+            let command = shared.table.commands[index]
+            guard command.accepts(argumentCount: arguments.count) else { return false }
+            let keys = (try? command.keyIndices(in: arguments)) ?? []
+            return keys.isEmpty || keys.contains { database.stored(arguments[$0]).withUnsafeBytes(service.mayWrite) }
+        }
+    }
+
     /// Like `denial`, but records it in ACL LOG, and returns the text for the client.
     ///
     /// Set `hasStoredKeys` if the key arguments already have their database's prefix.

@@ -20,6 +20,21 @@ final class Departures: Sendable {
         var entries: [UInt64: Entry] = [:]
         /// The connections that still have a write in each place, in ascending order.
         var writers: [Place: [UInt64]] = [:]
+
+        mutating func hold(_ places: [Place], for number: UInt64) {
+            for place in places {
+                let position = writers[place]?.partitionPoint { $0 >= number } ?? 0
+                writers[place, default: []].insert(number, at: position)
+            }
+        }
+
+        mutating func release(_ places: [Place], of number: UInt64) {
+            for place in places {
+                let position = writers[place]?.partitionPoint { $0 >= number } ?? 0
+                writers[place]?.remove(at: position)
+                if writers[place]?.isEmpty == true { writers[place] = nil }
+            }
+        }
     }
 
     private let state = Mutex(State())
@@ -35,7 +50,7 @@ final class Departures: Sendable {
         state.withLock { state in
             let number = exchange(&state.nextNumber, with: state.nextNumber + 1)
             state.entries[number] = Entry()
-            for place in places { state.writers[place, default: []].append(number) }
+            state.hold(places, for: number)
             restraints.set(.departures, true)
             return number
         }
@@ -44,13 +59,18 @@ final class Departures: Sendable {
     /// Notes that a connection has finished its writes to some places; `isLast` if it has no others.
     func release(_ places: [Place], of number: UInt64, isLast: Bool) {
         wakeWaiters(of: number) { state in
-            for place in places {
-                let position = state.writers[place]?.partitionPoint { $0 >= number } ?? 0
-                state.writers[place]?.remove(at: position)
-                if state.writers[place]?.isEmpty == true { state.writers[place] = nil }
-            }
+            state.release(places, of: number)
             if isLast { state.entries[number] = nil }
             restraints.set(.departures, !state.entries.isEmpty)
+        }
+    }
+
+    /// Changes the places that a connection holds, and keeps its rank among the closed connections.
+    func replace(_ old: [Place], with new: [Place], of number: UInt64) {
+        guard old != new else { return }
+        wakeWaiters(of: number) { state in
+            state.release(old, of: number)
+            state.hold(new, for: number)
         }
     }
 

@@ -69,6 +69,30 @@ import Testing
         #expect(try harness.send(encode(["SET", "%", "v"], with: key), on: client.channel).hasPrefix(expected))
     }
 
+    @Test func `a closed connection holds only the keys that its user may write`() throws {
+        let client = try user("~a +@all")
+        harness.service.hold()
+        try client.ask("GET a;DBSIZE;SET b old;SET a old")
+        try client.channel.fakeStream().endInput()
+        harness.service.serveWithoutHolding()
+        #expect(try admin.ask("SET b new;SET a new") == "+OK")
+        harness.service.release()
+        _ = try client.heard()
+        #expect(try admin.heard() == "+OK")
+    }
+
+    @Test func `a closed connection without a login holds no keys`() throws {
+        try #require(try admin.ask("ACL SETUSER u on >secret ~* +@all;AUTH u secret") == "+OK +OK")
+        try #require(try admin.ask("ACL SETUSER default off") == "+OK")
+        let stranger = try WordClient(harness)
+        try stranger.channel.fakeStream().queuedBytes = 64 << 20
+        try stranger.channel.fakeStream().isWritable = false
+        try stranger.ask("SET a old;AUTH u wrong;FLUSHALL;SET a old")
+        try stranger.channel.fakeStream().endInput()
+        try #require(try stranger.connection.session.reader.isPaused)
+        #expect(try admin.ask("SET a new") == "+OK")
+    }
+
     @Test func `the last rule that covers a command decides`() throws {
         let client = try user("~* +@read -@hash +hlen +client -client|id +config|get")
         #expect(try client.ask("GET a;HLEN h;CLIENT GETNAME") == "$-1 :0 $-1")

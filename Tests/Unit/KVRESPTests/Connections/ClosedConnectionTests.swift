@@ -68,13 +68,41 @@ struct ClosedConnectionTests {
         #expect(harness.text("k") == "old")
     }
 
-    @Test func `nobody waits for a client that has closed only its side, and reads nothing`() throws {
+    @Test func `a client that has closed only its side and reads nothing holds just the keys that it names`() throws {
         harness.service.hold()
-        _ = try harness.pipeline("GET other", "DBSIZE", "SET k old")
+        _ = try harness.pipeline("GET other", "DBSIZE", "FLUSHALL", "SET k old")
         harness.service.serveWithoutHolding()
         harness.setWritable(false)
         try harness.channel.fakeStream().endInput()
-        #expect(try harness.pipeline("SET k new", on: next) == "+OK")
+        #expect(try harness.pipeline("SET j new", "SET k new", on: next) == "+OK")
+        harness.setWritable(true)
+        #expect(try finish() == "+OK\r\n")
+        #expect(harness.text("k") == "new")
+    }
+
+    @Test(arguments: [(count: 6_000, bytes: 1_000), (count: 1, bytes: 6_000_000)])
+    func `megabytes of unread input hold only their own keys`(count: Int, bytes: Int) throws {
+        let write = encode(["SET", "filler", String(repeating: "x", count: bytes)])
+        let fillers = String(decoding: repeatElement(write, count: count).joined(), as: UTF8.self)
+        try leave("DBSIZE\r\n\(fillers)SET k old")
+        harness.channel.embeddedEventLoop.run()
+        #expect(try harness.pipeline("SET j new", "SET k new", on: next) == "+OK")
+        #expect(try finish() == "+OK\r\n")
+        #expect(harness.text("k") == "new")
+    }
+
+    @Test func `a value that is partly stored holds only the keys of its own and later commands`() throws {
+        let small = try RESPHarness.withSmallPages()
+        let other = try small.connect()
+        small.service.hold()
+        _ = try small.send(encode(["SET", "k", String(repeating: "x", count: 100_000)]) + encode(line: "SET l old"))
+        try small.channel.fakeStream().endInput()
+        small.service.serveWithoutHolding()
+        #expect(try small.pipeline("SET j new", "SET l new", "SET k new", on: other) == "+OK")
+        small.service.release()
+        small.channel.embeddedEventLoop.run()
+        #expect(try small.received(on: other) == "+OK\r\n+OK\r\n")
+        #expect([small.text("k"), small.text("l")] == ["new", "new"])
     }
 
     @Test func `a read does not wait for a closed connection's write that a pause holds`() throws {

@@ -3,27 +3,22 @@ import KVBase
 /// The last write to each place among the unfinished commands of a closed connection.
 struct LeftWrites {
     /// When a write has finished.
-    enum End {
+    enum End: Comparable {
         /// Once the commands before this sequence number are answered.
         case answered(before: UInt64)
         /// The command is not dispatched yet, and begins at this offset of the input.
         case unread(offset: Int)
     }
 
+    /// Stands in for writes that are not known yet.
+    static var unknown: LeftWrites { LeftWrites([nil: .unread(offset: .max)]) }
+
     /// In the order of the commands.
-    private var writes: [(place: Departures.Place, end: End)] = []
+    private var writes: [(place: Departures.Place, end: End)]
     private var releasedCount = 0
     private var dispatchedCount = 0
 
-    /// `commands` are in their order.
-    init(_ commands: [(reach: CommandReach, end: End)]) {
-        var seen: Set<Departures.Place> = []
-        for (reach, end) in commands.reversed() {
-            let places: [Departures.Place] = reach.extent == .all ? [nil] : reach.slots
-            for place in places where seen.insert(place).inserted { writes.append((place, end)) }
-        }
-        writes.reverse()
-    }
+    init(_ ends: [Departures.Place: End]) { writes = ends.map { ($0, $1) }.ordered { $0.end < $1.end } }
 
     var isEmpty: Bool { releasedCount == writes.count }
     var places: [Departures.Place] { writes[releasedCount...].map(\.place) }

@@ -20,6 +20,10 @@ struct Succession: SessionPart {
         let number: UInt64
         var writes: LeftWrites
         var isQueued = false
+        /// Whether the client has closed only its side, and has been found to read slowly.
+        var isSlow = false
+        /// Set until `writes` are known.
+        var survey: WriteSurvey?
 
         init(_ number: UInt64, _ writes: LeftWrites) { (self.number, self.writes) = (number, writes) }
     }
@@ -58,32 +62,36 @@ struct Succession: SessionPart {
 
     /// Announces the writes that the session has yet to finish, now that its input has ended.
     func depart() {
-        guard !hasDeparted, !session.isClosed, !session.isAborted, !awaitsClient,
-            !session.replies.isEmpty || session.reader.isPaused
+        guard !session.isClosed, !session.isAborted,
+            !session.replies.isEmpty || session.reader.isPaused || session.reader.isProcessing,
+            state.departure.map({ $0.isSlow && session.hasClientLeft }) ?? true
         else { return }
-        // A client that has not logged in must not hold up all keys.
-        let unread = session.reader.unreadWrites().filter { $0.reach.extent != .all || !service.isLocked }
-        let writes = LeftWrites(dispatchedWrites() + unread)
-        guard !writes.isEmpty else { return }
-        state.departure = Departure(departures.add(writingTo: writes.places), writes)
+        beginSurvey()
     }
 
-    /// Whether the client has closed only its side, and sets the pace by reading; others must not wait for that.
+    /// Whether the client has closed only its side, and sets the pace by reading.
     ///
     /// If the client has closed completely, the replies cause a reset, and `depart` is called again.
     private var awaitsClient: Bool { !session.hasClientLeft && session.backlog.isSocketFull }
 
-    private func dispatchedWrites() -> [(reach: CommandReach, end: LeftWrites.End)] {
-        let replies = session.replies
-        return (replies.head..<replies.tail).compactMap { sequence in
-            guard !replies[sequence].isDone, replies.mayWrite(sequence), sequence != session.blocking.blockedSequence
-            else { return nil }
-            let usesKeys = shared.table.commands[Int(replies[sequence].command)].usesKeys
-            return (
-                session.pipeline.reach(of: sequence) ?? (usesKeys ? .all : CommandReach()),
-                .answered(before: sequence + 1)
-            )
+    private func beginSurvey() {
+        advance(WriteSurvey(of: session, isSlow: awaitsClient))
+        state.departure?.isSlow = awaitsClient
+    }
+
+    /// Holds all keys until the survey is complete, and then the keys that it has found.
+    private func advance(_ survey: WriteSurvey) {
+        let found = survey.advance()
+        let writes = found ?? .unknown
+        if writes.isEmpty { return withdraw() }
+        if let departure = state.departure {
+            departures.replace(departure.writes.places, with: writes.places, of: departure.number)
+            departure.writes = writes
+        } else {
+            state.departure = Departure(departures.add(writingTo: writes.places), writes)
         }
+        state.departure?.survey = found == nil ? survey : nil
+        if found == nil { session.markDirty() }
     }
 
     @inline(never)
@@ -94,8 +102,12 @@ struct Succession: SessionPart {
     /// Lets other connections use the keys whose writes have finished; call it at the end of a turn.
     @inline(never)
     func noteProgress() {
+        if awaitsClient, state.departure?.isSlow == false {
+            beginSurvey()
+        } else if let survey = state.departure?.survey {
+            advance(survey)
+        }
         guard let departure = state.departure else { return }
-        guard !awaitsClient else { return withdraw() }
         if let handled = session.reader.handledBytes { noteCommand(at: handled) }
         let finished = departure.writes.takeFinished(head: session.replies.head)
         if !finished.isEmpty { departures.release(finished, of: departure.number, isLast: departure.writes.isEmpty) }

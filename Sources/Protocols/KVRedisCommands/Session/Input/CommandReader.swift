@@ -59,28 +59,16 @@ struct CommandReader: SessionPart {
     /// How much of the input has been dispatched; nil within a command with a long argument.
     var handledBytes: Int? { state.longCommand == nil ? receivedBytes - inputBytes - session.readAhead.byteCount : nil }
 
-    /// The writes among the complete commands that have not been dispatched.
-    func unreadWrites() -> [(reach: CommandReach, end: LeftWrites.End)] {
-        guard state.isPaused, !session.isClosing else { return [] }
-        var unread = UnreadCommands(after: session.transaction.queue, shared.table)
-        guard let offset = handledBytes, !state.isProcessing else {
-            unread.giveUp()
-            return unread.writes
-        }
-        var (input, parser) = (state.input, state.parser)
-        session.readAhead.copy(to: &input, upTo: UnreadCommands.bytesMax)
-        let count = min(input.readableBytes, UnreadCommands.bytesMax)
-        parser.reset()
-        input.withUnsafeReadableBytes { bytes in
-            let isWhole = offset + count == receivedBytes
-            unread.read(
-                UnsafeRawBufferPointer(rebasing: bytes[..<count]),
-                from: offset,
-                isWhole: isWhole,
-                with: &parser
-            )
-        }
-        return unread.writes
+    /// A copy of the input that waits to be dispatched; do not call it while commands run.
+    func unreadCommands() -> UnreadCommands? {
+        guard state.isPaused, !session.isClosing else { return nil }
+        return UnreadCommands(
+            state.input,
+            at: receivedBytes - state.input.readableBytes - session.readAhead.byteCount,
+            before: session.readAhead.chunks,
+            state.parser,
+            within: state.longCommand.map { ($0.begun, state.commandOffset) }
+        )
     }
 
     func receive(_ bytes: UnsafeRawBufferPointer) {

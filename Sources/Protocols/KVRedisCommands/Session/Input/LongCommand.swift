@@ -36,6 +36,14 @@ final class LongCommand {
         return words.bytes.count + valueBytes + (copy?.bytes.count ?? 0)
     }
 
+    /// The part of the command that has left the input.
+    var begun: UnreadCommands.Begun {
+        var begun = UnreadCommands.Begun(words: words, gap: incoming.map { ($0.value.unreadBytes, $0.argumentsAfter) })
+        if let awaited, let payload { begun.gap = (awaited.length + 2 - payload.byteCount, awaited.argumentsAfter) }
+        if begun.gap != nil { begun.words.append([]) }
+        return begun
+    }
+
     /// Stops storing the value that is arriving.
     func cancel() { incoming?.value.upload.cancel() }
 

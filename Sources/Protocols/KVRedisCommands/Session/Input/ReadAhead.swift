@@ -25,6 +25,7 @@ struct ReadAhead: SessionPart {
 
     var byteCount: Int { session.readAheadState.byteCount }
     var isEmpty: Bool { byteCount == 0 }
+    var chunks: CircularBuffer<ByteBuffer> { state.chunks ?? CircularBuffer() }
 
     /// Whether memory allows more input.
     ///
@@ -59,11 +60,6 @@ struct ReadAhead: SessionPart {
         guard let chunk = state.chunks?.popFirst() else { return nil }
         count(-chunk.readableBytes)
         return chunk
-    }
-
-    /// Appends whole chunks until `buffer` has at least `count` bytes.
-    func copy(to buffer: inout ByteBuffer, upTo count: Int) {
-        for chunk in state.chunks ?? [] where buffer.readableBytes < count { buffer.writeImmutableBuffer(chunk) }
     }
 
     func discard() { if !isEmpty { count(-byteCount) } }
