@@ -8,6 +8,11 @@ extension ModelStore {
     func bytesUsed(by commands: [ModelCommand]) -> Int {
         var (store, choices, total, last) = (self, Choices(), 0, RedisReply.null)
         for var command in commands {
+            // A script skips a command whose previous reply is no text.
+            if last.text == nil, command.arguments.contains(ModelCommand.previousReply) {
+                last = .null
+                continue
+            }
             command.arguments = command.arguments.map { $0 == ModelCommand.previousReply ? last.text ?? "" : $0 }
             let before = store.size(of: command.keys)
             if !command.verb.isBlocking { last = store.run(command, seen: .null, &choices) }

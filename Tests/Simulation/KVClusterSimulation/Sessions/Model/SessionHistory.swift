@@ -134,7 +134,10 @@ final class SessionHistory {
                 let action = ModelEvent.Action.watch(key: key, transaction: id)
                 models = [ModelEvent(action: action, reply: .ok, keys: NumberSet(numbers: [key]), writtenKeys: [])]
             case .transaction(let steps, let id):
-                let forgets = watches[id]?.first.map { mayForget(time(of: $0.arrived)...time(of: exchange.answered)) }
+                // A WATCH can arrive after its connection has closed, which ends the transaction's exchange.
+                let forgets = watches[id]?.first.map {
+                    mayForget(time(of: $0.arrived)...time(of: max($0.arrived, exchange.answered)))
+                }
                 models = transaction(steps, id: id, exchange, watches: watches[id] ?? [], mayForget: forgets == true)
             case .step(.command(let command)) where command.verb.isBlocking:
                 models = blocking(command, exchange.reply, request: index)
