@@ -174,6 +174,13 @@ static int keep_buffer(lua_State *L) { return switch_option(L, &options(L)->keep
 static int encode_invalid(lua_State *L) { return switch_option(L, &options(L)->encodes_invalid); }
 static int decode_invalid(lua_State *L) { return switch_option(L, &options(L)->decodes_invalid); }
 
+/// The new table shares the script's options with `cjson`.
+static int new_library(lua_State *L) {
+    lua_newtable(L);
+    script_open_json(L);
+    return 1;
+}
+
 void script_open_json(lua_State *L) {
     static const luaL_Reg functions[] = {
         {"decode", script_decode_json},
@@ -185,6 +192,7 @@ void script_open_json(lua_State *L) {
         {"encode_max_depth", encode_depth},
         {"encode_number_precision", precision},
         {"encode_sparse_array", sparse_array},
+        {"new", new_library},
         {NULL, NULL},
     };
     luaL_register(L, NULL, functions);

@@ -7,6 +7,7 @@ import Testing
     }
 
     @Test(arguments: [
+        ("cjson.new().encode(cjson.new().decode('[1,null]'))", "[1,null]"),
         ("cjson.encode({1, 'a/b\\n\\0', true, cjson.null, {}})", #"[1,"a\/b\n\u0000",true,null,{}]"#),
         ("cjson.encode({a = {[3] = 0.1}})", #"{"a":[null,null,0.1]}"#), ("cjson.encode(2 ^ 53)", "9.007199254741e+15"),
         ("cjson.encode({[1.5] = 1})", #"{"1.5":1}"#),

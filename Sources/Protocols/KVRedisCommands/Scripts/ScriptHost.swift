@@ -20,7 +20,8 @@ enum ScriptOutcome {
 
 /// The commands that a script may call in Redis, but not in kv.
 private let commandsOnlyInRedis = Set(unsupportedGroups.flatMap(\.commands)).union([
-    "flushall", "flushdb", "lastsave", "lolwut", "migrate", "randomkey", "slowlog", "swapdb", "memory|doctor",
+    "flushall", "flushdb", "lastsave", "lolwut", "migrate", "pfdebug", "pfselftest", "randomkey", "slowlog", "swapdb",
+    "memory|doctor",
     "memory|malloc-stats", "memory|purge", "memory|stats", "object|freq", "object|idletime",
 ])
 
