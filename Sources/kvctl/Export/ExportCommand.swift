@@ -127,7 +127,21 @@ struct ExportCommand: AsyncParsableCommand {
             if (try? await session.client.readableEtcdKeyspaces())?.isEmpty == false {
                 write("warning: \(EtcdKeyspaceCommand.omission)\n", to: .standardError)
             }
+            if await lacksSelect(session.client) {
+                let text =
+                    "this user may not run SELECT, so only database 0 was exported; an administrator can allow it"
+                write("warning: \(text) with 'kvctl user set NAME +select'\n", to: .standardError)
+            }
             try report(summary, "\(summary.records) records, \(summary.bytes) bytes", problem: summary.problem)
+        }
+    }
+
+    private func lacksSelect(_ client: KVClient) async -> Bool {
+        do {
+            _ = try await client.execute([Array("SELECT".utf8), Array("0".utf8)], isRead: true)
+            return false
+        } catch {
+            return if case .rejected("NOPERM", _) = error { true } else { false }
         }
     }
 

@@ -22,7 +22,7 @@ struct ScheduleEditor {
             throw ServiceError(
                 .conflict,
                 "the last backups were encrypted, and this schedule has no key: pass --key-file"
-                    + " \(last?.schedule.keyFile ?? "FILE"), or --unencrypted (unencrypted=true) to store readable backups"
+                    + " \(last?.schedule.keyFile ?? "FILE"), or a new destination with --unencrypted (unencrypted=true)"
             )
         }
         // Check before the claim too, because an unencrypted owner object would spoil the destination for a key.

@@ -91,11 +91,11 @@ private final class CommandCheck: Sendable {
             return subcommands[part].denial(of: arguments, in: database, by: permit)
         }
         if database == .first, permit.selectable != .all,
-            let index = command.reservedKeys(in: arguments).first(where: {
+            command.reservedKeys(in: arguments).contains(where: {
                 !permit.selectable.contains(Database(of: arguments[$0]))
             })
         {
-            return denial(.key, of: arguments[index])
+            return Denial(reason: .command, object: "select")
         }
         var first: (reason: DenialLog.Reason, index: Int)?
         for selector in permit.selectors where selector.allows(command: number) {

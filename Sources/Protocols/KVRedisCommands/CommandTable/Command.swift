@@ -146,7 +146,7 @@ struct Command: Sendable {
         if worksOnNamedKeys || flags.contains(.allowedInScripts) { return command }
         let worksOnAllKeys = keys.first == 0 && command.categories.contains(.keyspace)
         command.reasonAgainstScripts =
-            worksOnAllKeys ? "it works on all keys, but a script is limited to one group" : reason
+            worksOnAllKeys ? "\(name.uppercased()) works on all keys; send it on its own" : reason
         return command
     }
 

@@ -51,6 +51,11 @@ extension EndToEnd {
                 let rules = "app  on sanitize-payload ~a3? resetchannels +@all -del -set  password"
                 #expect(try Poll.until(30) { try cluster.kvctl(["user", "list"]).text.contains(rules) })
                 #expect(try app(1, "GET", "a3x") == "v")
+                for (rule, warns) in [("+select", false), ("-select", true)] {
+                    #expect(try admin(1, "ACL SETUSER app \(rule)") == "OK")
+                    let export = try cluster.kvctl(["export"], user: ("app", "app-secret"))
+                    #expect(export.text.contains("a3x") && export.errors.contains("only database 0") == warns)
+                }
                 #expect(!cluster.nodes.contains { cluster.log($0.id).contains("app-secret") })
             }
         }

@@ -118,7 +118,7 @@ private final class Nobody: ReplySink {
         ),
         (
             "return redis.call('flushall')",
-            "ERR This Redis command is not allowed from script: it works on all keys, but a script is limited to one group"
+            "ERR This Redis command is not allowed from script: FLUSHALL works on all keys; send it on its own"
         ),
         (
             "return redis.call('eval', 'return 1', 0)",
