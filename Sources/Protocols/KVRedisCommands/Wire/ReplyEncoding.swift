@@ -27,9 +27,10 @@ extension ByteBuffer {
     mutating func writeBulk(_ bytes: UnsafeRawBufferPointer) {
         writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headBytesMax + bytes.count + 2) { target in
             let start = Self.putHead(UInt8(ascii: "$"), Int64(bytes.count), into: target)
-            UnsafeMutableRawBufferPointer(rebasing: target[start...]).copyMemory(from: bytes)
-            (target[start + bytes.count], target[start + bytes.count + 1]) = (0x0d, 0x0a)
-            return start + bytes.count + 2
+            let end = start + bytes.count
+            UnsafeMutableRawBufferPointer(rebasing: target[start..<end]).copyMemory(from: bytes)
+            (target[end], target[end + 1]) = (0x0d, 0x0a)
+            return end + 2
         }
     }
 

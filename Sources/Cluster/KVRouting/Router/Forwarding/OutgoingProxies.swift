@@ -95,8 +95,8 @@ struct OutgoingProxies {
     /// Returns the error for a write that an earlier failure has stopped; joined writes share their verdict.
     @inline(__always)
     mutating func stop(_ item: RequestBatch.Item, from origin: Origin) -> ServiceError? {
-        guard item.isWrite else { return nil }
-        if !item.joinsPrevious { lastStop = origin.sink.mayStopWrites ? origin.sink.stop(write: origin.tag) : nil }
+        guard item.isWrite, lastStop != nil || origin.sink.mayStopWrites else { return nil }
+        if !item.joinsPrevious { lastStop = origin.sink.stop(write: origin.tag) }
         return lastStop
     }
 

@@ -81,7 +81,9 @@ struct RequestLedger: ~Copyable, Sendable {
                     state.entries += Self.summary(of: items)
                     return
                 }
-                for item in items { state.entries.append(Entry(item, place: item.slot.rawValue)) }
+                state.entries.append(addingCapacity: items.count) { entries in
+                    for item in items { entries.append(Entry(item, place: item.slot.rawValue)) }
+                }
             }
         }
     }
