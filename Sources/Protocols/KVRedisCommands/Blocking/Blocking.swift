@@ -20,6 +20,8 @@ struct Blocking: CommandHandlers {
         /// Whether the wait was ended early.
         fileprivate var isInterrupted = false
         fileprivate var errorLine: String?
+        /// Whether the interruption is kv's own, so that Redis would have gone on waiting.
+        fileprivate var isAtLimit = false
         /// Whether a wait that ends without an element gets no reply, because the connection closes instead.
         fileprivate var endsSilently = false
         /// Set while KV.CHANGES waits.
@@ -45,6 +47,14 @@ struct Blocking: CommandHandlers {
     /// The error to send when a wait is interrupted; if nil, the client gets a null reply instead.
     var interruptionLine: String? { state.errorLine }
 
+    /// The slots of the command with this number, if it waits for keys.
+    func reach(of sequence: UInt64) -> CommandReach? {
+        guard sequence == state.sequence, let command = state.command else { return nil }
+        var reach: CommandReach?
+        command.withArguments { reach = CommandReach(command.index, $0, queue: nil, session.table) }
+        return reach
+    }
+
     /// Registers a change stream reader, which is stopped if the wait is interrupted.
     func follow(_ follower: ChangeFollower) {
         if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
@@ -61,7 +71,7 @@ struct Blocking: CommandHandlers {
     func begin(_ arguments: Arguments? = nil, _ start: @escaping (_ sequence: UInt64) -> Void) {
         state.command = arguments.map { CommandQueue.Queued(Int(session.dispatcher.current.command), $0) }
         let sequence = expectCustom()
-        (state.sequence, state.isInterrupted, state.errorLine) = (sequence, false, nil)
+        (state.sequence, state.isInterrupted, state.errorLine, state.isAtLimit) = (sequence, false, nil, false)
         session.pipeline.runAlone(sequence) { start(sequence) }
     }
 
@@ -124,6 +134,11 @@ struct Blocking: CommandHandlers {
 
     func endBlocking(_ sequence: UInt64, _ result: Result<OwnedReply?, ServiceError>, _ write: @escaping ElementWriter)
     {
+        // The guard asks for the command's keys, which `leave` forgets.
+        if case .failure(let error) = result { session.writeGuard.noteFailure(of: sequence, error) }
+        if case .success(nil) = result, state.isAtLimit {
+            session.writeGuard.noteFailure(of: sequence, WriteGuard.limit)
+        }
         leave(sequence)
         switch result {
         case .failure(let error):
@@ -165,6 +180,9 @@ struct Blocking: CommandHandlers {
         state.follower?.stop()
         return true
     }
+
+    /// Like `interrupt`, at a limit of kv; the later writes to the command's keys do not run.
+    func interrupt(atLimit errorLine: String) { if interrupt(errorLine) { state.isAtLimit = true } }
 
     /// Interrupts the blocked command of a closing session, which gets a reply only if it has already popped an element.
     func interruptSilently() {

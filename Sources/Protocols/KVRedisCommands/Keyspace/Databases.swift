@@ -149,7 +149,9 @@ struct Databases: CommandHandlers {
     func settleSelection() -> Bool {
         guard let selection = state.tentativeSelection else { return true }
         guard session.replies.isEmpty else { return false }
-        enter(selection.isConfirmed.load(ordering: .acquiring) ? database : selection.previous)
+        let isConfirmed = selection.isConfirmed.load(ordering: .acquiring)
+        if !isConfirmed { session.writeGuard.noteUndoneSelection() }
+        enter(isConfirmed ? database : selection.previous)
         state.tentativeSelection = nil
         return true
     }

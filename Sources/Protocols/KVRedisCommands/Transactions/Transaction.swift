@@ -219,7 +219,9 @@ struct Transaction: CommandHandlers {
             return session.dispatcher.reject(index, RESPError.crossSlot.text)
         }
         if let refusal = refusalToQueue(index, entry, arguments) {
-            markRefused(byLimitOn: CommandReach(index, arguments, queue: nil, shared.table))
+            var reach = CommandReach()
+            reach.add(queued: command, arguments)
+            markRefused(byLimitOn: reach)
             return session.destination.replyError(refusal)
         }
         state.queue?.append(

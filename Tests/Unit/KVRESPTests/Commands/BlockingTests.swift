@@ -47,6 +47,16 @@ import Testing
         #expect(try harness.received().hasPrefix("+OK\r\n-UNBLOCKED too many commands"))
     }
 
+    @Test func `a wait that ends at that limit stops the later writes to its keys`() throws {
+        let harness = try RESPHarness { $0.queuedBytesMax = 100 }
+        harness.service.hold()
+        _ = try harness.send(["SET a 1", "BLPOP list 0", "DEL list", "DEL a"].flatMap { encode(line: $0) })
+        _ = try harness.send(encode(line: "ECHO " + String(repeating: "x", count: 100)))
+        harness.service.release()
+        let replies = try harness.received().split(separator: "\r\n")
+        #expect(replies[2].contains("the write was not run") && replies[3] == ":1")
+    }
+
     @Test func `a command over several slots starts after earlier commands, and later ones wait for it`() throws {
         let harness = try RESPHarness()
         harness.service.hold()

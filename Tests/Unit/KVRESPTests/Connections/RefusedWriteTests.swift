@@ -57,6 +57,18 @@ struct RefusedWriteTests {
         #expect(try harness.pipeline("DEL {t}k") == ":1")
     }
 
+    @Test(arguments: ["SELECT 1\r\nDBSIZE", "DBSIZE\r\nSELECT 1", "SELECT 1\r\nSET a 1"])
+    func `a write behind a refused transaction with SELECT does not run in the old database`(queued: String) throws {
+        let replies = try send("MULTI\r\n\(queued)\r\nEXEC\r\nDEL {t}k", failingWith: .diskFull)
+        #expect(replies.last?.contains("the write was not run") == true)
+        #expect(harness.text("{t}k") == "1")
+    }
+
+    @Test func `a write waits for an earlier one with so many elements that it may meet a limit`() throws {
+        let members = (0..<5_000).map(String.init).joined(separator: " ")
+        #expect(try send("SADD s \(members)\r\nDEL s", failingWith: .tooLarge).last?.contains("was not run") == true)
+    }
+
     @Test(arguments: ["RPUSH {t}k x", "SET {t}k", "MULTI\r\nINCR {t}k\r\nNOSUCH\r\nEXEC"])
     func `an error that Redis gives too stops no write`(first: String) throws {
         #expect(try harness.send("\(first)\r\nDEL {t}k\r\n").hasSuffix("\r\n:1\r\n"))

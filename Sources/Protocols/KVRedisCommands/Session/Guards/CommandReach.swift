@@ -70,7 +70,7 @@ extension CommandReach {
 
     init(_ queue: CommandQueue, _ table: CommandTable) {
         self.init()
-        for queued in queue.commands { queued.withArguments { add(table.commands[queued.index], $0) } }
+        for queued in queue.commands { queued.withArguments { add(queued: table.commands[queued.index], $0) } }
     }
 
     /// The reach of a command of which only the first arguments are known.
@@ -95,6 +95,11 @@ extension CommandReach {
         } else {
             return nil
         }
+    }
+
+    /// If kv refuses a transaction with SELECT, any later write would run in the wrong database.
+    mutating func add(queued command: Command, _ arguments: Arguments) {
+        if command.name == "select" { extent = .all } else { add(command, arguments) }
     }
 
     private mutating func add(_ command: Command, _ arguments: Arguments) {

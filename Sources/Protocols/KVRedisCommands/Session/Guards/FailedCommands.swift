@@ -64,6 +64,11 @@ struct FailedCommands {
         return (groups[position].error, groups[position].firstRead < number)
     }
 
+    /// Lets the failures stop every later write.
+    mutating func widen() {
+        for position in groups.indices { groups[position].firstOfAll = groups[position].firstOfAny }
+    }
+
     /// Notes that the errors of the commands before `head` are being sent, and how much input has `arrived` by now.
     mutating func noteSent(before head: UInt64, arrived: @autoclosure () -> Int) {
         guard groups.contains(where: { $0.end <= head }) else { return }

@@ -13,6 +13,21 @@ struct UncertainWrites {
     @inline(__always)
     var isEmpty: Bool { end == 0 }
 
+    /// The most bytes of pages that a write reads or changes for each of its own bytes; an element takes at least two.
+    private static var pageBytesPerByte: Int { 4_096 }
+
+    /// Whether the batch's last write is uncertain; the batch is `inout`, so that the compiler need not copy it.
+    @inline(never)
+    static func hasLast(of batch: inout RequestBatch) -> Bool {
+        guard let item = batch.items.last else { return false }
+        if item.operation == .collectionWrite || item.operation == .inSession,
+            Int(item.length) * pageBytesPerByte >= min(Limit.entryPageBytes.value, Limit.commandReadBytes.value)
+        {
+            return true
+        }
+        return batch.lastMayMeetLimit
+    }
+
     mutating func add(_ items: some Sequence<RequestBatch.Item>, numbered number: UInt64) {
         for item in items { numbers[item.slot] = number }
         end = number + 1

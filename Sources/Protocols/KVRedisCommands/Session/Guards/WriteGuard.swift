@@ -86,6 +86,9 @@ struct WriteGuard: SessionPart {
         state.isActive = true
     }
 
+    /// Notes that a transaction's SELECT was undone; if kv has failed that transaction, no later write may run.
+    func noteUndoneSelection() { state.failed.widen() }
+
     /// Whether the command returns nothing of a value, as EXISTS does.
     private func onlyInspects(_ index: Int) -> Bool { shared.table.commands[index].keys.uses.first == .inspect }
 

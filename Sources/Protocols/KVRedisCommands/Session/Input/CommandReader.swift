@@ -296,7 +296,7 @@ struct CommandReader: SessionPart {
         let bytesMax = shared.settings.queuedBytesMax
         guard !session.memory.countInput() || state.input.readableBytes > bytesMax else { return }
         session.blocking.interrupt(
-            "UNBLOCKED too many commands wait behind this one; send at most \(bytesMax) bytes of them"
+            atLimit: "UNBLOCKED too many commands wait behind this one; send at most \(bytesMax) bytes of them"
         )
     }
 }

@@ -132,7 +132,7 @@ struct Pipeline: SessionPart {
     func endCommand() {
         if state.isOutOfTurn {
             deferLast(isAlone: false)
-        } else if state.batched.writes > 0, !state.uncertain.isEmpty || state.batch.lastMayMeetLimit {
+        } else if state.batched.writes > 0, !state.uncertain.isEmpty || UncertainWrites.hasLast(of: &state.batch) {
             holdLastIfDependent()
         }
     }
@@ -148,12 +148,13 @@ struct Pipeline: SessionPart {
         guard !state.uncertain.precede(items, numbered: number, head: session.replies.head) else {
             return deferLast(isAlone: false)
         }
-        if state.batch.lastMayMeetLimit { state.uncertain.add(items, numbered: number) }
+        if UncertainWrites.hasLast(of: &state.batch) { state.uncertain.add(items, numbered: number) }
     }
 
     /// The slots of an unanswered command; nil if it sends its requests by itself.
     func reach(of sequence: UInt64) -> CommandReach? {
         session.sequencer.command(numbered: sequence)?.reach ?? session.ledger.reach(of: sequence)
+            ?? session.blocking.reach(of: sequence)
     }
 
     /// Frees the memory of a long pipeline if the client is idle and memory is scarce.
@@ -273,7 +274,7 @@ struct Pipeline: SessionPart {
         let last = state.batch.items.count - 1
         let number = state.batch.items[last].tag >> 20
         let count = last - (state.batch.items.lastIndex { $0.tag >> 20 != number } ?? -1)
-        let mayMeetLimit = state.batch.items[last].isWrite && state.batch.lastMayMeetLimit
+        let mayMeetLimit = state.batch.items[last].isWrite && UncertainWrites.hasLast(of: &state.batch)
         let (requests, isWrite) = (state.batch.takeLast(count), session.replies[number].access == .write)
         if isWrite { state.batched.writes -= count } else { state.batched.reads -= count }
         let kind: SequencePlan.Kind = isAlone ? .alone : isWrite ? .write : .read
