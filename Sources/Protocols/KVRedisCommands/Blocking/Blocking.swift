@@ -47,14 +47,6 @@ struct Blocking: CommandHandlers {
     /// The error to send when a wait is interrupted; if nil, the client gets a null reply instead.
     var interruptionLine: String? { state.errorLine }
 
-    /// The slots of the command with this number, if it waits for keys.
-    func reach(of sequence: UInt64) -> CommandReach? {
-        guard sequence == state.sequence, let command = state.command else { return nil }
-        var reach: CommandReach?
-        command.withArguments { reach = CommandReach(command.index, $0, queue: nil, session.table) }
-        return reach
-    }
-
     /// Registers a change stream reader, which is stopped if the wait is interrupted.
     func follow(_ follower: ChangeFollower) {
         if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
@@ -69,10 +61,12 @@ struct Blocking: CommandHandlers {
     ///
     /// Pass the `arguments` of a command that waits for keys.
     func begin(_ arguments: Arguments? = nil, _ start: @escaping (_ sequence: UInt64) -> Void) {
-        state.command = arguments.map { CommandQueue.Queued(Int(session.dispatcher.current.command), $0) }
+        let index = Int(session.dispatcher.current.command)
+        state.command = arguments.map { CommandQueue.Queued(index, $0) }
+        let reach = arguments.map { CommandReach(index, $0, queue: nil, session.table) } ?? CommandReach()
         let sequence = expectCustom()
         (state.sequence, state.isInterrupted, state.errorLine, state.isAtLimit) = (sequence, false, nil, false)
-        session.pipeline.runAlone(sequence) { start(sequence) }
+        session.pipeline.runAlone(sequence, on: reach) { start(sequence) }
     }
 
     var isBlocked: Bool { state.sequence != nil && !state.isInterrupted }
@@ -134,11 +128,6 @@ struct Blocking: CommandHandlers {
 
     func endBlocking(_ sequence: UInt64, _ result: Result<OwnedReply?, ServiceError>, _ write: @escaping ElementWriter)
     {
-        // The guard asks for the command's keys, which `leave` forgets.
-        if case .failure(let error) = result { session.writeGuard.noteFailure(of: sequence, error) }
-        if case .success(nil) = result, state.isAtLimit {
-            session.writeGuard.noteFailure(of: sequence, WriteGuard.limit)
-        }
         leave(sequence)
         switch result {
         case .failure(let error):
@@ -154,6 +143,7 @@ struct Blocking: CommandHandlers {
             guard let line = state.errorLine else {
                 return finish(sequence, .notFound) { $0.writeNullArray(isRESP3: $1) }
             }
+            if state.isAtLimit { session.writeGuard.noteFailure(of: sequence, WriteGuard.limit) }
             // As in Redis, the commands behind an abandoned wait never run, because they may rely on its element.
             if line == Self.inputEndedLine { session.closeWhenAnswered() }
             finish(sequence, .failed) { output, _ in output.writeError(line) }

@@ -61,6 +61,7 @@ struct CollectionCommands: CommandHandlers {
 
     func send(_ command: CollectionCommand, _ arguments: Arguments, _ shape: ReplyShape) throws(RESPError) {
         let spannedSlots = try checkKeys(of: command, arguments)
+        if command == .hincrbyfloat { try checkIncrement(arguments[3]) }
         let tag = expect(shape, command.isWrite ? .write : .read)
         batch.collection(
             command,
@@ -96,6 +97,12 @@ struct CollectionCommands: CommandHandlers {
         arguments.count == 3 && !session.destination.isCapturing
             && ((try? arguments.integer(2)) ?? 0) >= CollectionLimits.packedElementsMax
             && service.featureLevel >= FeatureLevel.largeWrites
+    }
+
+    /// The logged command would take a number past kv's limits for bad input, which stops no later write.
+    @inline(never)
+    private func checkIncrement(_ text: UnsafeRawBufferPointer) throws(RESPError) {
+        if DecimalNumber.isPastLimits(text) { throw RESPError(ServiceError.decimalPastLimits) }
     }
 
     /// Whether an XREADGROUP must run in the leader executor, where a transaction or a script runs anyway.

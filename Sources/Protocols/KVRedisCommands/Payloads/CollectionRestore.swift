@@ -29,6 +29,7 @@ final class CollectionRestore: SessionPart, @unchecked Sendable {
 
     let session: RedisSession
     private let sequence: UInt64
+    private let slot: Slot
     private let expiry: Expiry
     private let memory: PayloadMemory
     /// Nil once its last part is decoded.
@@ -41,7 +42,7 @@ final class CollectionRestore: SessionPart, @unchecked Sendable {
 
     /// Takes the reply slot of the current command; later commands wait for its answer.
     init(_ payload: LongPayload, to key: [UInt8], replaces: Bool, expiry: Expiry, for session: RedisSession) {
-        (self.payload, self.expiry, self.session) = (payload, expiry, session)
+        (self.payload, self.expiry, self.session, slot) = (payload, expiry, session, Slot(key: key))
         let owner = session.shared.settings.random()
         staged = StagedCollection(for: key, replaces: replaces, session.service.stringPolicy, owner: owner)
         (memory, sequence) = (PayloadMemory(session.shared), session.pipeline.expectCustom())
@@ -50,7 +51,7 @@ final class CollectionRestore: SessionPart, @unchecked Sendable {
     func start() {
         // The payload counts as input until this turn ends. If the charge fails, the first part tries again.
         loop.execute { [self] in try? chargeMemory() }
-        session.pipeline.runAlone(sequence) { [self] in
+        session.pipeline.runAlone(sequence, on: CommandReach(slots: [slot])) { [self] in
             var batch = staged.begin()
             batch.redirects = shared.settings.isRedirecting
             send(batch, isLast: false)

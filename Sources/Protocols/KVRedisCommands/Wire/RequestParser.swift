@@ -78,6 +78,7 @@ struct RequestParser {
     /// The number of the command's arguments that `withArguments` has so far.
     var parsedCount: Int { rangeCount }
     var unparsedCount: Int { argumentCount - rangeCount }
+    var isSkipping: Bool { skipping != nil }
 
     /// Calls `body` with the arguments of the command that was found in `bytes`.
     @inline(__always)

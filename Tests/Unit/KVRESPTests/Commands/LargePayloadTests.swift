@@ -86,9 +86,12 @@ struct LargePayloadTests {
     }
 
     @Test(arguments: [(4 << 20, "raise memory.limit"), (512 << 20 + 1, "over the limit of 536870912 bytes")])
-    func `a payload that is too long is refused before it arrives`(length: Int, reason: String) throws {
+    func `a payload that is too long is skipped, and takes no memory`(length: Int, reason: String) throws {
         let head = Array("*4\r\n$7\r\nRESTORE\r\n$1\r\nk\r\n$1\r\n0\r\n$\(length)\r\n".utf8)
-        #expect(try harness.send(head + Self.list.prefix(20)).contains(reason))
+        let (first, piece) = (Self.list.prefix(20 + length % 2), ByteBuffer(repeating: 0, count: 1 << 20))
+        #expect(try harness.send(head + first) == "" && isClean)
+        for _ in 1..<length >> 20 { try harness.channel.writeInbound(piece) }
+        #expect(try harness.send([UInt8](repeating: 0, count: 1 << 20 - 20) + [13, 10]).contains(reason))
         #expect(isClean)
     }
 

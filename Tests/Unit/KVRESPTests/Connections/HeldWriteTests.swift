@@ -141,19 +141,23 @@ struct HeldWriteTests {
         #expect(try harness.pipeline("SET k v") == "+OK")
     }
 
-    @Test func `the refusals end although a busy client's socket is never empty`() throws {
-        try harness.channel.fakeStream().pendingInputBytes = 7
-        _ = try send("GET k\r\n", failingWith: .tooLarge)
-        #expect(try harness.send("DEL k\r\n").contains("the write was not run"))
+    @Test func `a stopped write stops those that had arrived behind it, but no others`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 10
+        _ = try send("MGET k j\r\n", failingWith: .tooLarge)
+        try harness.channel.fakeStream().pendingInputBytes = 0
+        let replies = try harness.send("COPY k b\r\nDEL k\r\nDEL j\r\n").split(separator: "\r\n")
+        #expect(replies.map { $0.contains("the write was not run") } == [true, true, false])
         #expect(try harness.send("DEL k\r\n") == ":1\r\n")
     }
 
-    @Test func `the refusals end within one read of the socket`() throws {
+    @Test func `a client is disconnected if the node never catches up with its stopped writes`() throws {
         try harness.channel.fakeStream().pendingInputBytes = 7
         _ = try send("GET k\r\n", failingWith: .tooLarge)
-        try harness.channel.fakeStream().pendingInputBytes = 0
-        let replies = try harness.send("DEL k\r\nDEL k\r\n")
-        #expect(replies.hasPrefix("-ERR the write was not run") && replies.hasSuffix("\r\n:1\r\n"))
+        for _ in 0..<4 {
+            try #require(try harness.send("DEL k\r\n").contains("the write was not run"))
+            harness.channel.embeddedEventLoop.advanceTime(by: .seconds(3))
+        }
+        #expect(!harness.channel.isActive && isKept)
     }
 
     @Test func `an MGET over the limit keeps its values`() throws {

@@ -69,6 +69,26 @@ struct RefusedWriteTests {
         #expect(try send("SADD s \(members)\r\nDEL s", failingWith: .tooLarge).last?.contains("was not run") == true)
     }
 
+    @Test(arguments: ["BLPOP {t}k 1", "BLMOVE {t}k b LEFT LEFT 1", "XREADGROUP GROUP g c BLOCK 1 STREAMS {t}k >"])
+    func `a blocking command behind a refused write does not run`(second: String) throws {
+        let replies = try send("COPY {t}k {t}new\r\n\(second)\r\nPING", failingWith: .tooLarge)
+        #expect(replies.count == 3 && replies[1].contains("the write was not run") && replies[2] == "+PONG")
+    }
+
+    @Test(arguments: [false, true]) func `an oversized write is refused once all of it has arrived`(waits: Bool) throws
+    {
+        let harness = try RESPHarness { $0.commandBytesMax = 100 }
+        let (long, removal) = (encode(["HSET", "h", "f", String(repeating: "x", count: 200)]), encode(line: "DEL h"))
+        #expect(try harness.send(Array(long[..<100])) == "")
+        let rest = Array(long[100...])
+        let replies = try (waits ? [rest, removal] : [rest + removal]).map { try harness.send($0) }.joined()
+        #expect(replies.hasPrefix("-ERR the command exceeds") && replies.contains("the write was not run") != waits)
+    }
+
+    @Test func `an increment past the limit of decimal numbers stops a write`() throws {
+        #expect(try harness.pipeline("HINCRBYFLOAT h f 1e25", "HDEL h g").contains("the write was not run"))
+    }
+
     @Test(arguments: ["RPUSH {t}k x", "SET {t}k", "MULTI\r\nINCR {t}k\r\nNOSUCH\r\nEXEC"])
     func `an error that Redis gives too stops no write`(first: String) throws {
         #expect(try harness.send("\(first)\r\nDEL {t}k\r\n").hasSuffix("\r\n:1\r\n"))

@@ -1,6 +1,7 @@
 import KVBase
 import KVRequests
 import KVTelemetry
+import NIOCore
 
 /// Keeps a pipelined write from running if kv has failed an earlier command on its keys.
 ///
@@ -11,6 +12,9 @@ struct WriteGuard: SessionPart {
         /// Whether any command has failed lately; ordinary commands check nothing else.
         fileprivate var isActive = false
         fileprivate var failed = FailedCommands()
+        fileprivate var stopped = StoppedSlots()
+        /// Where the current command or transaction begins in the input.
+        fileprivate var offset = 0
         /// The last command that has failed; each of its requests reports the failure.
         fileprivate var lastFailure: UInt64?
         /// Whether the commands in the `Sequencer` have yet to be compared with a failure.
@@ -42,7 +46,10 @@ struct WriteGuard: SessionPart {
         let (index, isRead) = (Int(reply.command), !session.replies.mayWrite(sequence))
         if error.isOfStoppedWrite {
             shared.stoppedWrites.behindWrite.add()
-            if let known { _ = state.failed.stop(known, numbered: sequence) }
+            if let known {
+                _ = state.failed.stop(known, numbered: sequence)
+                noteStopped(known, error)
+            }
             (state.lastFailure, state.hasUnjudgedCommands) = (sequence, true)
             return
         }
@@ -104,18 +111,23 @@ struct WriteGuard: SessionPart {
     @inline(never)
     func review() {
         judgeWaitingCommands()
-        let (reader, head) = (session.reader, session.replies.head)
+        let (handled, head) = (session.reader.handledBytes, session.replies.head)
         if session.backlog.isWritable {
-            // TLS makes the pending bytes an overestimate, which a later review corrects.
             var failed = exchange(&state.failed, with: FailedCommands())
-            failed.noteSent(before: head, arrived: reader.receivedBytes + (session.transport?.pendingInputBytes ?? 0))
-            if let handled = reader.handledBytes { failed.forget(knownAt: handled) }
+            failed.noteSent(before: head, arrived: arrivedBytes)
+            if let handled { failed.forget(knownAt: handled) }
             state.failed = failed
         }
         state.failed.endTurn()
+        if !state.stopped.isEmpty, let handled, handled >= min(state.stopped.end, arrivedBytes) {
+            state.stopped = StoppedSlots()
+        }
         if session.ledger.mayStopWrites { session.ledger.forgetFailures(before: head) }
-        state.isActive = !state.failed.isEmpty || session.ledger.mayStopWrites
+        state.isActive = !state.failed.isEmpty || !state.stopped.isEmpty || session.ledger.mayStopWrites
     }
+
+    /// The input that has reached this host; TLS makes it an overestimate, which a later review corrects.
+    private var arrivedBytes: Int { session.reader.receivedBytes + (session.transport?.pendingInputBytes ?? 0) }
 
     /// Ends the refusals at the first command that may be the client's reaction to the errors.
     ///
@@ -123,7 +135,9 @@ struct WriteGuard: SessionPart {
     @inline(never)
     func noteCommand(at offset: Int) {
         judgeWaitingCommands()
-        if !session.transaction.isOpen { state.failed.forget(knownAt: offset) }
+        guard !session.transaction.isOpen else { return }
+        state.failed.forget(knownAt: offset)
+        state.offset = offset
     }
 
     // MARK: Writes
@@ -135,7 +149,7 @@ struct WriteGuard: SessionPart {
             !session.transaction.isOpen || (entry.flags.contains(.transaction) && !session.transaction.onlyReads),
             entry.collectionCommand?.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) != true,
             case let write = reach(index, arguments), !write.isEmpty,
-            let line = stop(write, numbered: .max)
+            let line = stop(write, numbered: .max) ?? stop(behindStoppedWrite: write)
         else { return false }
         session.dispatcher.rejectOrAbort(index, line)
         // KV.SESSION DO … EXEC also ends its transaction.
@@ -143,7 +157,7 @@ struct WriteGuard: SessionPart {
         return true
     }
 
-    /// Marks the writes in the `Sequencer` that the latest failures have stopped.
+    /// Marks the waiting writes that the latest failures have stopped.
     func judgeWaitingCommands() {
         guard exchange(&state.hasUnjudgedCommands, with: false) else { return }
         for command in session.sequencer.waiting where !command.isAnswered {
@@ -152,12 +166,39 @@ struct WriteGuard: SessionPart {
             else { continue }
             command.refuse(with: line)
         }
+        if let (number, reach) = session.pipeline.unstartedWrite, let line = stop(reach, numbered: number) {
+            session.pipeline.refuseLoneCommand(with: line)
+        }
     }
 
     private func stop(_ write: CommandReach, numbered number: UInt64) -> String? {
         guard let (error, isBehindRead) = state.failed.stop(write, numbered: number) else { return nil }
         (isBehindRead ? shared.stoppedWrites.behindRead : shared.stoppedWrites.behindWrite).add()
+        noteStopped(write, error)
         return error.respLine
+    }
+
+    /// If the node never catches up with a client, the refusals would never end, so it closes the connection instead.
+    private func stop(behindStoppedWrite write: CommandReach) -> String? {
+        guard let error = state.stopped.stop(write, at: state.offset) else { return nil }
+        shared.stoppedWrites.behindWrite.add()
+        noteStopped(write, error)
+        let (now, since) = (loop.eventLoop.now, state.stopped.prolongedSince)
+        if since == nil { state.stopped.prolongedSince = now }
+        if now - (since ?? now) > TimeAmount(shared.settings.requestTimeout) {
+            shared.logger.warning(
+                "client disconnected: it kept sending writes to the keys of a refused write",
+                metadata: .keys([.client: "\(info.id)", .address: info.remoteAddress])
+            )
+            session.closeAfterError()
+        }
+        return error.respLine
+    }
+
+    private func noteStopped(_ write: CommandReach, _ error: ServiceError) {
+        let arrived = arrivedBytes
+        state.stopped.add(write, error, arrived: arrived)
+        state.isActive = true
     }
 
     /// Answers a write that was refused while it waited in the `Sequencer`.

@@ -17,6 +17,8 @@ struct CommandReader: SessionPart {
         /// The command with a long argument that is being read, and the memory that it holds outside `input`.
         fileprivate var longCommand: LongCommand?
         fileprivate var longCommandBytes = 0
+        /// Answers the command that is being skipped.
+        fileprivate var refusal: (() -> Void)?
         fileprivate var receivedBytes = 0
         fileprivate var commandOffset = 0
         fileprivate var isProcessing = false
@@ -99,6 +101,7 @@ struct CommandReader: SessionPart {
 
     func discardInput() {
         (state.input, state.borrowedBytes, state.longCommandBytes) = (ByteBuffer(), 0, 0)
+        state.refusal = nil
         state.longCommand.take()?.cancel()
         session.readAhead.discard()
     }
@@ -186,13 +189,18 @@ struct CommandReader: SessionPart {
             case .incomplete, .malformed: return (consumed, end)
             case .oversized(let reason):
                 (size, isTaken) = (0, refuseOversized(reason, parser, in: bytes))
-                if isTaken { parser.skipCommand() }
+                if isTaken {
+                    parser.skipCommand()
+                    refuseIfSkipped(parser)
+                }
             case .longArgument:
                 let (count, end) = readLongCommand(bytes, with: &parser)
                 consumed += count
                 if let end { return (consumed, end) }
                 continue
-            case .skipped(let count): (size, isTaken) = (count, true)
+            case .skipped(let count):
+                (size, isTaken) = (count, true)
+                refuseIfSkipped(parser)
             case .command(let count):
                 size = count
                 isTaken = run(parser, in: bytes)
@@ -222,6 +230,16 @@ struct CommandReader: SessionPart {
         return session.dispatcher.refuseOversized(reason, reach ?? .all)
     }
 
+    /// Calls `refuse` once the rest of the current command has been skipped.
+    ///
+    /// An error stops only the writes that arrived before it was sent, and no write arrives before this command's end.
+    func afterSkipping(_ refuse: @escaping () -> Void) { state.refusal = refuse }
+
+    @inline(never)
+    private func refuseIfSkipped(_ parser: borrowing RequestParser) {
+        if !parser.isSkipping { state.refusal.take()?() }
+    }
+
     @inline(never)
     private func noteLongCommand() {
         let (index, commands) = (Int(session.dispatcher.current.command), shared.table.commands)
@@ -239,6 +257,7 @@ struct CommandReader: SessionPart {
         let (consumed, progress) = command.read(bytes, with: &parser, for: session)
         switch progress {
         case .ended:
+            refuseIfSkipped(parser)
             session.pipeline.submitIfFull()
             return (consumed, nil)
         case .malformed(let text):
@@ -257,7 +276,10 @@ struct CommandReader: SessionPart {
             let isIncomplete = state.input.readableBytes > 0 || state.longCommandBytes > 0
             state.partSince = isIncomplete ? session.dispatcher.current.startedAt : nil
         }
-        if case .malformed(let text) = end { session.dispatcher.refuse("Protocol error: \(text)") }
+        if case .malformed(let text) = end {
+            state.refusal.take()?()
+            session.dispatcher.refuse("Protocol error: \(text)")
+        }
         if state.input.readableBytes > shared.settings.unauthenticatedBytesMax, !state.isPaused, !session.isClosing,
             service.isLocked
         {

@@ -119,11 +119,13 @@ struct Dispatcher: SessionPart {
             refuse("Protocol error: too many bytes before authentication")
             return true
         }
-        state.current.command = CommandTable.Index(shared.table.commands.count)
-        session.writeGuard.noteRefusal(reach)
-        obeyingReplyMode {
-            session.destination.replyError("ERR \(reason)")
-            return true
+        session.reader.afterSkipping {
+            state.current.command = CommandTable.Index(shared.table.commands.count)
+            session.writeGuard.noteRefusal(reach)
+            obeyingReplyMode {
+                session.destination.replyError("ERR \(reason)")
+                return true
+            }
         }
         return true
     }
@@ -135,12 +137,16 @@ struct Dispatcher: SessionPart {
         _ error: RESPError,
         cause: ServiceError = WriteGuard.limit
     ) {
-        if error.isKVsOwn, cause.code != .moved, cause.stopsLaterWrites() {
-            words.withArguments { session.writeGuard.noteRefusal(CommandReach(beginningWith: $0, shared.table), cause) }
+        func answer() {
+            obeyingReplyMode {
+                reject(index, error.text)
+                return true
+            }
         }
-        obeyingReplyMode {
-            reject(index, error.text)
-            return true
+        guard error.isKVsOwn, cause.code != .moved, cause.stopsLaterWrites() else { return answer() }
+        session.reader.afterSkipping {
+            words.withArguments { session.writeGuard.noteRefusal(CommandReach(beginningWith: $0, shared.table), cause) }
+            answer()
         }
     }
 

@@ -218,7 +218,7 @@ struct Destination: SessionPart {
             let detail = Aggregate(parts: 1, keepsValues: false)
             detail.capture = capture
             (session.replies[sequence].shape, session.replies[aggregateOf: sequence]) = (.transaction, detail)
-            return session.pipeline.runAlone(sequence) {
+            return session.pipeline.runAlone(sequence, on: CommandReach()) {
                 session.replies.complete(sequence << 20, Reply(.done))
             }
         }

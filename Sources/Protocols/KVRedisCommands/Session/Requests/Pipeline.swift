@@ -10,6 +10,7 @@ struct LoneCommand {
     let sequence: UInt64
     /// The closure that starts the command; nil once the command has started.
     var start: (() -> Void)?
+    var reach: CommandReach?
     /// Whether the command only changes subscriptions, in which case further such commands need not wait.
     var isSubscription = false
 }
@@ -153,8 +154,8 @@ struct Pipeline: SessionPart {
 
     /// The slots of an unanswered command; nil if it sends its requests by itself.
     func reach(of sequence: UInt64) -> CommandReach? {
-        session.sequencer.command(numbered: sequence)?.reach ?? session.ledger.reach(of: sequence)
-            ?? session.blocking.reach(of: sequence)
+        if state.loneCommand?.sequence == sequence, let reach = state.loneCommand?.reach { return reach }
+        return session.sequencer.command(numbered: sequence)?.reach ?? session.ledger.reach(of: sequence)
     }
 
     /// Frees the memory of a long pipeline if the client is idle and memory is scarce.
@@ -216,13 +217,28 @@ struct Pipeline: SessionPart {
 
     func releaseLaterCommands() { state.loneCommand = nil }
 
-    /// Calls `start` once all commands before `sequence` have been answered.
-    func runAlone(_ sequence: UInt64, _ start: @escaping () -> Void) {
+    /// Calls `start` once all commands before `sequence` have been answered, unless the `WriteGuard` stops the command.
+    func runAlone(_ sequence: UInt64, on reach: CommandReach, _ start: @escaping () -> Void) {
         submitBatch()
-        state.loneCommand = LoneCommand(sequence: sequence, start: start)
+        state.loneCommand = LoneCommand(sequence: sequence, start: start, reach: reach)
         startLoneCommand()
         // Break a retain cycle: the `start` closure retains the session, and a closed session never runs the closure.
         if session.isClosed { state.loneCommand = nil }
+    }
+
+    /// The lone command, if it may write and still waits for earlier ones.
+    var unstartedWrite: (number: UInt64, reach: CommandReach)? {
+        guard let command = state.loneCommand, command.start != nil, let reach = command.reach,
+            session.replies.mayWrite(command.sequence)
+        else { return nil }
+        return (command.sequence, reach)
+    }
+
+    func refuseLoneCommand(with line: String) {
+        guard let sequence = state.loneCommand.take()?.sequence else { return }
+        session.blocking.leave(sequence)
+        shared.oversight.extraCalls.noteRejection(of: Int(session.replies[sequence].command))
+        session.replies.finishHere(sequence, .failed) { output, _ in output.writeError(line) }
     }
 
     func startLoneCommand() {

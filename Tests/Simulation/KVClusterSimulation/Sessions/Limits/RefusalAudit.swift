@@ -103,11 +103,11 @@ struct RefusalAudit {
         }
     }
 
-    /// Whether a request on the same connection failed, and the client sent the exchange before it knew that.
+    /// Whether a request on the same connection failed or was stopped, and the client sent the exchange before it knew that.
     private func hasFailure(before exchange: Exchange) -> Bool {
         history.exchanges.contains { other in
             other.connection == exchange.connection && other.arrived < exchange.arrived
-                && other.readAt >= exchange.sentAt && other.failures.contains { !$0.followsFailure }
+                && other.readAt >= exchange.sentAt && !other.failures.isEmpty
         }
     }
 
