@@ -213,7 +213,7 @@ struct ScriptingCommands: CommandHandlers {
         let sequence = session.pipeline.expectCustom()
         return { error in
             guard let error else { return session.replies.answer(sequence, .ok, write) }
-            session.transaction.markRefused()
+            session.writeGuard.noteFailure(ofCode: sequence, error)
             session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
         }
     }

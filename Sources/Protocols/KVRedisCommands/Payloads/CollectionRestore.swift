@@ -70,7 +70,7 @@ final class CollectionRestore: SessionPart, @unchecked Sendable {
         let now = shared.settings.now()
         let part: DumpPayload
         do { part = try nextPart(now: now) } catch {
-            if error.isKVsOwn { session.writeGuard.noteFailure(of: sequence, WriteGuard.limit) }
+            session.writeGuard.noteFailure(of: sequence, error)
             return end(withError: error.text)
         }
         do { try chargeMemory() } catch { return fail(error) }

@@ -91,6 +91,7 @@ struct ScriptLauncher: CommandHandlers {
         guard !session.isClosed else { return }
         session.pipeline.releaseLaterCommands()
         do throws(RESPError) { command.work = work(for: try order(), command.number) } catch {
+            session.writeGuard.noteFailure(of: command.number, error)
             command.work = .error(error.text)
         }
         session.markDirty()

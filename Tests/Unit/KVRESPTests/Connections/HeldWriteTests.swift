@@ -151,13 +151,21 @@ struct HeldWriteTests {
     }
 
     @Test func `a client is disconnected if the node never catches up with its stopped writes`() throws {
+        let session = try harness.channel.connection().session
         try harness.channel.fakeStream().pendingInputBytes = 7
         _ = try send("GET k\r\n", failingWith: .tooLarge)
         for _ in 0..<4 {
-            try #require(try harness.send("DEL k\r\n").contains("the write was not run"))
-            harness.channel.embeddedEventLoop.advanceTime(by: .seconds(3))
+            try #require(try harness.send("RENAME k b\r\n").contains("the write was not run"))
+            harness.channel.embeddedEventLoop.advanceTime(by: .milliseconds(300))
         }
-        #expect(!harness.channel.isActive && isKept)
+        #expect(session.isClosing && isKept)
+    }
+
+    @Test func `the refusals of writes to one key end although a busy client's socket is never empty`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 7
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        #expect(try harness.send("DEL k\r\n").contains("the write was not run"))
+        #expect(try harness.send("DEL k\r\n") == ":1\r\n")
     }
 
     @Test func `an MGET over the limit keeps its values`() throws {

@@ -1,3 +1,4 @@
+import KVBase
 import KVFakeService
 import KVRequests
 import NIOEmbedded
@@ -43,9 +44,12 @@ struct RefusedWriteTests {
         #expect(harness.registry.exposition().contains("reason=\"failed_write\"} 2"))
     }
 
-    @Test(arguments: ["SWAPDB 0 1", "MIGRATE host 1 {t}k 0 100 COPY", "ARSET {t}k 0 v"])
+    @Test(arguments: [
+        "MULTI\r\nCOPY {t}k b\r\nBGREWRITEAOF\r\nEXEC", "MULTI\r\nCOPY {t}k b\r\nMEMORY DOCTOR\r\nEXEC", "SWAPDB 0 1",
+        "MIGRATE host 1 {t}k 0 100 COPY", "ARSET {t}k 0 v",
+    ])
     func `a write behind a command that kv lacks does not run`(first: String) throws {
-        #expect(try harness.pipeline(first, "DEL {t}k").contains("the write was not run"))
+        #expect(try harness.send("\(first)\r\nDEL {t}k\r\n").contains("the write was not run"))
         #expect(try harness.pipeline("NOSUCHCOMMAND {t}k", "DEL {t}k").hasSuffix(":1"))
     }
 
@@ -83,6 +87,25 @@ struct RefusedWriteTests {
         let rest = Array(long[100...])
         let replies = try (waits ? [rest, removal] : [rest + removal]).map { try harness.send($0) }.joined()
         #expect(replies.hasPrefix("-ERR the command exceeds") && replies.contains("the write was not run") != waits)
+    }
+
+    @Test func `a transaction that began before the error was sent does not run`() throws {
+        _ = try send("COPY {t}k {t}new\r\nMULTI\r\nDEL {t}k", failingWith: .tooLarge)
+        #expect(try harness.pipeline("EXEC").contains("the write was not run"))
+        #expect(try harness.pipeline("DEL {t}k") == ":1")
+    }
+
+    @Test(
+        arguments: [
+            "FCALL f 1 {t}k", "EVALSHA % 1 {t}k", "MULTI\r\nFCALL f 1 {t}k\r\nEXEC",
+            "MULTI\r\nEVALSHA % 1 {t}k\r\nEXEC",
+            "SCRIPT LOAD return\r\nEVALSHA % 1 {t}k", "FUNCTION FLUSH\r\nFCALL f 1 {t}k",
+        ]
+    )
+    func `a write behind a script whose code cannot be fetched or stored does not run`(first: String) throws {
+        harness.service.featureLevel = FeatureLevel.longStrings
+        let commands = first.replacing("%", with: String(repeating: "a", count: 40))
+        #expect(try send("\(commands)\r\nDEL {t}k", failingWith: .noLeader).last?.contains("was not run") == true)
     }
 
     @Test func `an increment past the limit of decimal numbers stops a write`() throws {

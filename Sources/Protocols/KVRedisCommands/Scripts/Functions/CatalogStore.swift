@@ -94,7 +94,7 @@ struct CatalogStore: SessionPart {
     func refreshCatalogForTransaction() {
         let sequence = session.pipeline.expectCustom()
         readCatalog { result in
-            if case .failure = result { session.transaction.markRefused() }
+            if case .failure(let error) = result { session.writeGuard.noteFailure(ofCode: sequence, error) }
             session.replies.answer(sequence) { $0.writeSimple("QUEUED") }
         }
     }

@@ -82,6 +82,7 @@ struct FunctionCommands: CommandHandlers {
         let sequence = session.pipeline.expectCustom()
         session.catalog.changeCatalog(change) { result in
             if case .failure(let error) = result {
+                session.writeGuard.noteFailure(ofCode: sequence, error)
                 return session.replies.answer(sequence, .failed) { $0.writeError(error.text) }
             }
             if case .success(let replaced) = result { cleanUp?(replaced) }

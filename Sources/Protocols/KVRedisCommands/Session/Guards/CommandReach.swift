@@ -85,13 +85,15 @@ extension CommandReach {
         self = hasOneKey && words.count > 1 ? CommandReach(slots: [Slot(key: words[1])]) : .all
     }
 
-    /// The reach of a command on keys that Redis has and kv lacks; nil for any other unknown command.
-    init?(unsupported arguments: Arguments) {
+    /// The reach of a command that Redis has and kv lacks; nil for any other unknown command.
+    init?(unsupported arguments: Arguments, _ table: CommandTable) {
         let name = arguments.shown(0, bytesMax: 128).lowercased()
         if name == "swapdb" || name == "migrate" {
             self = .all
         } else if arguments.count > 1, unsupportedGroups.contains(where: { $0.commands.contains(name) }) {
             self = CommandReach(slots: [Slot(key: arguments[1])])
+        } else if table.unsupportedLine(name) != nil {
+            self = CommandReach()
         } else {
             return nil
         }

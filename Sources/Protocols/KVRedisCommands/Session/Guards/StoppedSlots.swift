@@ -2,7 +2,7 @@ import KVBase
 import KVRequests
 import NIOCore
 
-/// The slots of a connection's stopped writes, each with the end of the input that had arrived when it was stopped.
+/// The slots of a connection's stopped writes to several keys, each with the end of the input that had arrived by then.
 ///
 /// In a long pipeline, the input that a failure covers may end between a COPY and the DEL that relies on it. A stopped
 /// write therefore covers input of its own.

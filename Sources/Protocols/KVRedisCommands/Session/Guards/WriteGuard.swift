@@ -24,6 +24,9 @@ struct WriteGuard: SessionPart {
     /// The cause of a refusal by the session itself; a retry would meet it again.
     static let limit = ServiceError(.tooLarge, "")
 
+    /// How long stopped writes alone may stop further ones.
+    private static let prolongationMax = TimeAmount.milliseconds(500)
+
     let session: RedisSession
     private var state: State {
         get { session.writeGuardState }
@@ -60,6 +63,28 @@ struct WriteGuard: SessionPart {
         else { return }
         state.failed.note(reach, numbered: sequence, end: sequence + 1, isRead: isRead, error)
         (state.isActive, state.lastFailure, state.hasUnjudgedCommands) = (true, sequence, true)
+    }
+
+    /// Like `noteFailure`, for an error of the session itself.
+    func noteFailure(of sequence: UInt64, _ error: RESPError) {
+        if error.isKVsOwn { noteFailure(of: sequence, Self.cause(of: error)) }
+    }
+
+    /// Notes that scripts or functions could not be stored or fetched; later calls would miss them, or run older code.
+    func noteFailure(ofCode sequence: UInt64, _ error: RESPError) {
+        guard !session.isClosed else { return }
+        guard error.isKVsOwn else { return session.transaction.markRefused() }
+        guard !session.transaction.isOpen else { return session.transaction.markRefused(byLimitOn: CommandReach()) }
+        state.failed.note(CommandReach(), numbered: sequence, end: sequence + 1, isRead: true, Self.cause(of: error))
+        state.isActive = true
+    }
+
+    /// An error with the same code, if that code is retryable.
+    private static func cause(of error: RESPError) -> ServiceError {
+        let causes = [ServiceError.Code.noLeader, .timeout, .unavailable, .overloaded, .diskFull].map {
+            ServiceError($0, "")
+        }
+        return causes.first { error.text.hasPrefix($0.respLine.prefix { $0 != " " }) } ?? limit
     }
 
     /// Takes over from the ledger, which has stopped the submitted writes behind a failure so far.
@@ -111,7 +136,8 @@ struct WriteGuard: SessionPart {
     @inline(never)
     func review() {
         judgeWaitingCommands()
-        let (handled, head) = (session.reader.handledBytes, session.replies.head)
+        // The commands of an open transaction are judged at its EXEC.
+        let (handled, head) = (session.transaction.isOpen ? nil : session.reader.handledBytes, session.replies.head)
         if session.backlog.isWritable {
             var failed = exchange(&state.failed, with: FailedCommands())
             failed.noteSent(before: head, arrived: arrivedBytes)
@@ -185,7 +211,7 @@ struct WriteGuard: SessionPart {
         noteStopped(write, error)
         let (now, since) = (loop.eventLoop.now, state.stopped.prolongedSince)
         if since == nil { state.stopped.prolongedSince = now }
-        if now - (since ?? now) > TimeAmount(shared.settings.requestTimeout) {
+        if now - (since ?? now) > Self.prolongationMax {
             shared.logger.warning(
                 "client disconnected: it kept sending writes to the keys of a refused write",
                 metadata: .keys([.client: "\(info.id)", .address: info.remoteAddress])
@@ -195,7 +221,9 @@ struct WriteGuard: SessionPart {
         return error.respLine
     }
 
+    /// Only a write to several keys can move a value, and the writes to one hot key must not stop each other for good.
     private func noteStopped(_ write: CommandReach, _ error: ServiceError) {
+        guard write.slots.count > 1 || write.extent == .all else { return }
         let arrived = arrivedBytes
         state.stopped.add(write, error, arrived: arrived)
         state.isActive = true

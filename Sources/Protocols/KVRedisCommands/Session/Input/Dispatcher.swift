@@ -96,7 +96,7 @@ struct Dispatcher: SessionPart {
             refuseForeignProtocol(arguments)
         } else {
             session.transaction.markRefused()
-            if let reach = CommandReach(unsupported: arguments) { session.writeGuard.noteRefusal(reach) }
+            if let reach = CommandReach(unsupported: arguments, shared.table) { session.writeGuard.noteRefusal(reach) }
             session.destination.replyError(unknownCommandLine(arguments))
         }
         return true
@@ -186,6 +186,12 @@ struct Dispatcher: SessionPart {
     private func refusalOfPart(_ command: Command, _ arguments: Arguments) -> RESPError? {
         let part = arguments.count > 1 ? command.indexOfSubcommand(arguments[1]) : nil
         info.usage.part.store(UInt8(part ?? Int(UInt8.max)), ordering: .relaxed)
+        if part == nil, arguments.count > 1,
+            shared.table.refusalLine("\(command.name)|\(arguments.shown(1, bytesMax: 32).lowercased())") != nil
+        {
+            // Redis would have queued it, and run the rest of its transaction.
+            session.writeGuard.noteRefusal(CommandReach())
+        }
         return command.refusal(ofSubcommand: part, in: arguments, session)
     }
 

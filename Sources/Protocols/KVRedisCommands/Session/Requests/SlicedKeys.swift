@@ -138,7 +138,7 @@ final class SlicedKeys: SessionPart, @unchecked Sendable {
         do throws(RESPError) {
             try session.destination.submitLong(whole, from: 0, argumentBytes: argumentBytes, reusing: sequence)
         } catch {
-            if error.isKVsOwn { session.writeGuard.noteFailure(of: sequence, WriteGuard.limit) }
+            session.writeGuard.noteFailure(of: sequence, error)
             session.replies.finish(sequence, .failed) { [text = error.text] output, _ in output.writeError(text) }
         }
     }
