@@ -154,18 +154,18 @@ struct HeldWriteTests {
         let session = try harness.channel.connection().session
         try harness.channel.fakeStream().pendingInputBytes = 7
         _ = try send("GET k\r\n", failingWith: .tooLarge)
-        for _ in 0..<4 {
-            try #require(try harness.send("RENAME k b\r\n").contains("the write was not run"))
+        for number in 0..<4 {
+            try #require(try harness.send("SET {k}\(number) v\r\n").contains("the write was not run"))
             harness.channel.embeddedEventLoop.advanceTime(by: .milliseconds(300))
         }
         #expect(session.isClosing && isKept)
     }
 
-    @Test func `the refusals of writes to one key end although a busy client's socket is never empty`() throws {
+    @Test func `the refusals of a repeated write end although a busy client's socket is never empty`() throws {
         try harness.channel.fakeStream().pendingInputBytes = 7
         _ = try send("GET k\r\n", failingWith: .tooLarge)
-        #expect(try harness.send("DEL k\r\n").contains("the write was not run"))
-        #expect(try harness.send("DEL k\r\n") == ":1\r\n")
+        let replies = try (1...3).map { _ in try harness.send("DEL k\r\n") }
+        #expect(replies.map { $0.contains("the write was not run") } == [true, true, false])
     }
 
     @Test func `an MGET over the limit keeps its values`() throws {

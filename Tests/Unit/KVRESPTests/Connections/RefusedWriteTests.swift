@@ -69,7 +69,7 @@ struct RefusedWriteTests {
     }
 
     @Test func `a write waits for an earlier one with so many elements that it may meet a limit`() throws {
-        let members = (0..<5_000).map(String.init).joined(separator: " ")
+        let members = (0..<9_000).map(String.init).joined(separator: " ")
         #expect(try send("SADD s \(members)\r\nDEL s", failingWith: .tooLarge).last?.contains("was not run") == true)
     }
 

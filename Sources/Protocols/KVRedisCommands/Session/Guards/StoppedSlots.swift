@@ -2,11 +2,14 @@ import KVBase
 import KVRequests
 import NIOCore
 
-/// The slots of a connection's stopped writes to several keys, each with the end of the input that had arrived by then.
+/// The slots of a connection's stopped writes, each with the end of the input that had arrived by then.
 ///
 /// In a long pipeline, the input that a failure covers may end between a COPY and the DEL that relies on it. A stopped
 /// write therefore covers input of its own.
 struct StoppedSlots {
+    private static let fingerprintsMax = 4_096
+
+    private var fingerprints: Set<Int> = []
     private var ends: [Slot: Int] = [:]
     private var endOfAll = 0
     /// The highest of all ends.
@@ -16,6 +19,12 @@ struct StoppedSlots {
     var prolongedSince: NIODeadline?
 
     var isEmpty: Bool { end == 0 }
+
+    /// Notes a stopped write's fingerprint, and returns false if it is known to repeat an earlier one.
+    mutating func isNew(_ fingerprint: Int) -> Bool {
+        if fingerprints.count == Self.fingerprintsMax { fingerprints = [] }
+        return fingerprints.insert(fingerprint).inserted
+    }
 
     mutating func add(_ write: CommandReach, _ error: ServiceError, arrived: Int) {
         for slot in write.slots { ends[slot] = arrived }

@@ -13,19 +13,26 @@ struct UncertainWrites {
     @inline(__always)
     var isEmpty: Bool { end == 0 }
 
-    /// The most bytes of pages that a write reads or changes for each of its own bytes; an element takes at least two.
-    private static var pageBytesPerByte: Int { 4_096 }
+    /// The most bytes of pages that a write reads or changes for each of its arguments.
+    private static var pageBytesPerArgument: Int { 8_192 }
 
     /// Whether the batch's last write is uncertain; the batch is `inout`, so that the compiler need not copy it.
     @inline(never)
     static func hasLast(of batch: inout RequestBatch) -> Bool {
         guard let item = batch.items.last else { return false }
-        if item.operation == .collectionWrite || item.operation == .inSession,
-            Int(item.length) * pageBytesPerByte >= min(Limit.entryPageBytes.value, Limit.commandReadBytes.value)
-        {
-            return true
+        if item.operation == .collectionWrite || item.operation == .inSession {
+            let countMax = min(Limit.entryPageBytes.value, Limit.commandReadBytes.value) / pageBytesPerArgument
+            if item.length > countMax, batch.withRequest(item, argumentCount) > countMax { return true }
         }
         return batch.lastMayMeetLimit
+    }
+
+    private static func argumentCount(ofCollectionWrite bytes: UnsafeRawBufferPointer) -> Int {
+        switch try? Request(bytes, from: .logged).body {
+        case .inSession(_, let inner): argumentCount(ofCollectionWrite: inner)
+        case .collection(let write): write.arguments.count
+        default: 0
+        }
     }
 
     mutating func add(_ items: some Sequence<RequestBatch.Item>, numbered number: UInt64) {

@@ -175,8 +175,11 @@ struct WriteGuard: SessionPart {
             !session.transaction.isOpen || (entry.flags.contains(.transaction) && !session.transaction.onlyReads),
             entry.collectionCommand?.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) != true,
             case let write = reach(index, arguments), !write.isEmpty,
-            let line = stop(write, numbered: .max) ?? stop(behindStoppedWrite: write)
+            let (error, isBehindRead) = state.failed.stop(write, numbered: .max) ?? stop(behindStoppedWrite: write)
         else { return false }
+        // The writes to a hot key would otherwise stop each other for as long as the connection is busy.
+        if state.stopped.isNew(fingerprint(index, arguments)) { noteStopped(write, error) }
+        let line = count(error, isBehindRead: isBehindRead)
         session.dispatcher.rejectOrAbort(index, line)
         // KV.SESSION DO … EXEC also ends its transaction.
         if session.transaction.isOpen { session.transaction.reset() }
@@ -199,16 +202,19 @@ struct WriteGuard: SessionPart {
 
     private func stop(_ write: CommandReach, numbered number: UInt64) -> String? {
         guard let (error, isBehindRead) = state.failed.stop(write, numbered: number) else { return nil }
-        (isBehindRead ? shared.stoppedWrites.behindRead : shared.stoppedWrites.behindWrite).add()
         noteStopped(write, error)
+        return count(error, isBehindRead: isBehindRead)
+    }
+
+    /// Counts a stopped write, and returns its error line.
+    private func count(_ error: ServiceError, isBehindRead: Bool) -> String {
+        (isBehindRead ? shared.stoppedWrites.behindRead : shared.stoppedWrites.behindWrite).add()
         return error.respLine
     }
 
     /// If the node never catches up with a client, the refusals would never end, so it closes the connection instead.
-    private func stop(behindStoppedWrite write: CommandReach) -> String? {
+    private func stop(behindStoppedWrite write: CommandReach) -> (error: ServiceError, isBehindRead: Bool)? {
         guard let error = state.stopped.stop(write, at: state.offset) else { return nil }
-        shared.stoppedWrites.behindWrite.add()
-        noteStopped(write, error)
         let (now, since) = (loop.eventLoop.now, state.stopped.prolongedSince)
         if since == nil { state.stopped.prolongedSince = now }
         if now - (since ?? now) > Self.prolongationMax {
@@ -218,12 +224,25 @@ struct WriteGuard: SessionPart {
             )
             session.closeAfterError()
         }
-        return error.respLine
+        return (error, false)
     }
 
-    /// Only a write to several keys can move a value, and the writes to one hot key must not stop each other for good.
+    /// A hash of a write's command names and keys.
+    private func fingerprint(_ index: Int, _ arguments: Arguments) -> Int {
+        var hasher = Hasher()
+        func add(_ index: Int, _ words: Arguments) {
+            hasher.combine(index)
+            guard case let command = shared.table.commands[index], command.accepts(argumentCount: words.count) else {
+                return
+            }
+            for key in (try? command.keyIndices(in: words)) ?? [] { hasher.combine(bytes: words[key]) }
+        }
+        if let (inner, words) = shared.table.unwrap(index, arguments) { add(inner, words) }
+        for queued in session.transaction.queue?.commands ?? [] { queued.withArguments { add(queued.index, $0) } }
+        return hasher.finalize()
+    }
+
     private func noteStopped(_ write: CommandReach, _ error: ServiceError) {
-        guard write.slots.count > 1 || write.extent == .all else { return }
         let arrived = arrivedBytes
         state.stopped.add(write, error, arrived: arrived)
         state.isActive = true
