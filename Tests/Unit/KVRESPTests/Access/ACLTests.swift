@@ -82,12 +82,11 @@ import Testing
     }
 
     @Test func `a closed connection without a login holds no keys`() throws {
-        try #require(try admin.ask("ACL SETUSER u on >secret ~* +@all;AUTH u secret") == "+OK +OK")
-        try #require(try admin.ask("ACL SETUSER default off") == "+OK")
+        try #require(try admin.ask("ACL SETUSER default >word") == "+OK")
         let stranger = try WordClient(harness)
         try stranger.channel.fakeStream().queuedBytes = 64 << 20
         try stranger.channel.fakeStream().isWritable = false
-        try stranger.ask("SET a old;AUTH u wrong;FLUSHALL;SET a old")
+        try stranger.ask("SET a old;AUTH wrong;FLUSHALL;SET a old")
         try stranger.channel.fakeStream().endInput()
         try #require(try stranger.connection.session.reader.isPaused)
         #expect(try admin.ask("SET a new") == "+OK")

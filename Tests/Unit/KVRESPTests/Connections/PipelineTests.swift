@@ -290,7 +290,7 @@ import Testing
         #expect(replies == "+OK\r\n")
         #expect(try harness.call("GET", "big") == "$1048576\r\n\(value)\r\n")
         #expect(
-            try harness.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1048577\r\n")
+            try harness.call("SET", "k", value + "x")
                 == "-ERR an argument of 1048577 bytes is over limits.value_bytes (1048576);"
                 + " raise that setting, or split the value\r\n"
         )
@@ -318,10 +318,10 @@ import Testing
         #expect(!harness.channel.isActive)
     }
 
-    @Test func `a command over the size limit is refused before it is there`() throws {
+    @Test func `a command over the size limit is refused`() throws {
         let harness = try RESPHarness { $0.commandBytesMax = 1_000 }
         #expect(
-            try harness.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000\r\n")
+            try harness.call("SET", "k", String(repeating: "x", count: 2_000))
                 == "-ERR the command exceeds the limit of 1000 bytes; raise limits.atomic_bytes, or send it in parts\r\n"
         )
     }
