@@ -258,6 +258,8 @@ kv_tls_result kv_tls_decrypt(kv_tls *session, const void *input, size_t count, v
     return finish(session, filled, KVTLSStatusDone);
 }
 
+bool kv_tls_has_partial_record(const kv_tls *session) { return SSL_has_pending(session->ssl); }
+
 kv_tls_result kv_tls_encrypt(kv_tls *session, const void *plain, size_t count, void *records, size_t room) {
     session->output = records;
     session->output_room = room;

@@ -56,6 +56,16 @@ import Testing
         #expect(!wire.acceptor.isClosed && wire.acceptor.failure == nil)
     }
 
+    @Test func `a partial record counts as input that has reached the host`() throws {
+        let wire = try Wire(from: node, to: node).settle()
+        wire.dialer.send(String(repeating: "x", count: 1_000))
+        let record = wire.dialer.takeRecords()
+        wire.acceptor.receive(record.dropLast())
+        #expect(wire.acceptor.stream.pendingInputBytes >= 1_000)
+        wire.acceptor.receive(record.suffix(1))
+        #expect(wire.acceptor.stream.pendingInputBytes == 0)
+    }
+
     @Test func `a repeated record closes the stream`() throws {
         let wire = try Wire(from: node, to: node).settle()
         wire.dialer.send("!")

@@ -59,6 +59,9 @@ kv_tls_result kv_tls_handshake(kv_tls *session, const void *input, size_t count)
 /// Uses all input, and counts the plaintext. `room` must exceed `count` by KV_TLS_RECORD_BYTES_MAX.
 kv_tls_result kv_tls_decrypt(kv_tls *session, const void *input, size_t count, void *plain, size_t room);
 
+/// Whether the session keeps the beginning of a record.
+bool kv_tls_has_partial_record(const kv_tls *session);
+
 /// Uses all plaintext, and counts the bytes in `records`. Records that do not fit become pending output.
 kv_tls_result kv_tls_encrypt(kv_tls *session, const void *plain, size_t count, void *records, size_t room);
 

@@ -93,6 +93,9 @@ struct SessionHandle: ~Copyable {
         return status
     }
 
+    /// An upper bound on the input that `decrypt` has kept.
+    var keptInputBytes: Int { kv_tls_has_partial_record(pointer) ? KV_TLS_RECORD_BYTES_MAX : 0 }
+
     /// Appends the records for `plain`.
     func encrypt(_ plain: borrowing ByteBuffer, into records: inout ByteBuffer) -> KVTLSStatus {
         var result = kv_tls_result()
