@@ -161,6 +161,15 @@ struct HeldWriteTests {
         #expect(session.isClosing && isKept)
     }
 
+    @Test func `stopped scripts without keys repeat each other only if all their arguments are equal`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 7
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        for number in 1...4 {
+            #expect(try harness.send("EVAL return 0 old\(number)\r\n").contains("the write was not run"))
+        }
+        #expect(try harness.send("DEL old4\r\n").contains("the write was not run"))
+    }
+
     @Test func `the refusals of a repeated write end although a busy client's socket is never empty`() throws {
         try harness.channel.fakeStream().pendingInputBytes = 7
         _ = try send("GET k\r\n", failingWith: .tooLarge)

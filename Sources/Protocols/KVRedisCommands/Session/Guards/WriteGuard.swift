@@ -178,7 +178,9 @@ struct WriteGuard: SessionPart {
             let (error, isBehindRead) = state.failed.stop(write, numbered: .max) ?? stop(behindStoppedWrite: write)
         else { return false }
         // The writes to a hot key would otherwise stop each other for as long as the connection is busy.
-        if state.stopped.isNew(fingerprint(index, arguments)) { noteStopped(write, error) }
+        if state.stopped.isNew(fingerprint(index, arguments, namesKeys: write.extent != .all)) {
+            noteStopped(write, error)
+        }
         let line = count(error, isBehindRead: isBehindRead)
         session.dispatcher.rejectOrAbort(index, line)
         // KV.SESSION DO … EXEC also ends its transaction.
@@ -227,15 +229,16 @@ struct WriteGuard: SessionPart {
         return (error, false)
     }
 
-    /// A hash of a write's command names and keys.
-    private func fingerprint(_ index: Int, _ arguments: Arguments) -> Int {
+    /// A hash of a write's command names and keys; without `namesKeys`, any argument may be a key.
+    private func fingerprint(_ index: Int, _ arguments: Arguments, namesKeys: Bool) -> Int {
         var hasher = Hasher()
         func add(_ index: Int, _ words: Arguments) {
             hasher.combine(index)
             guard case let command = shared.table.commands[index], command.accepts(argumentCount: words.count) else {
                 return
             }
-            for key in (try? command.keyIndices(in: words)) ?? [] { hasher.combine(bytes: words[key]) }
+            let keys = namesKeys ? (try? command.keyIndices(in: words)) ?? [] : Array(1..<words.count)
+            for key in keys { hasher.combine(bytes: words[key]) }
         }
         if let (inner, words) = shared.table.unwrap(index, arguments) { add(inner, words) }
         for queued in session.transaction.queue?.commands ?? [] { queued.withArguments { add(queued.index, $0) } }
