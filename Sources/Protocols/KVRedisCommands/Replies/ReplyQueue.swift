@@ -294,7 +294,7 @@ struct ReplyQueue: SessionPart {
     ) {
         let now = shared.settings.now
         let outcome = reply.operationOutcome
-        if outcome == .ok, let capture = aggregate.capture, capture.changesNothing {
+        if outcome == .ok, let capture = aggregate.capture, capture.onlyReads {
             try? ReplyFormat.decode(reply.value ?? .empty) { _, read in
                 if let error = read.error { session.writeGuard.noteFailure(of: sequence, error) }
             }

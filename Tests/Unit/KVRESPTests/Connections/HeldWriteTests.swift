@@ -164,10 +164,10 @@ struct HeldWriteTests {
     @Test func `stopped scripts without keys repeat each other only if all their arguments are equal`() throws {
         try harness.channel.fakeStream().pendingInputBytes = 7
         _ = try send("GET k\r\n", failingWith: .tooLarge)
-        for number in 1...4 {
-            #expect(try harness.send("EVAL return 0 old\(number)\r\n").contains("the write was not run"))
+        for words in ["1 2345", "12 345", "123 45", "1234 5"] {
+            #expect(try harness.send("EVAL return 0 \(words)\r\n").contains("the write was not run"))
         }
-        #expect(try harness.send("DEL old4\r\n").contains("the write was not run"))
+        #expect(try harness.send("DEL 1234\r\n").contains("the write was not run"))
     }
 
     @Test func `the refusals of a repeated write end although a busy client's socket is never empty`() throws {

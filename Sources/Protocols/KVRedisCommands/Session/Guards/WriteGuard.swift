@@ -238,7 +238,10 @@ struct WriteGuard: SessionPart {
                 return
             }
             let keys = namesKeys ? (try? command.keyIndices(in: words)) ?? [] : Array(1..<words.count)
-            for key in keys { hasher.combine(bytes: words[key]) }
+            for key in keys {
+                hasher.combine(words[key].count)
+                hasher.combine(bytes: words[key])
+            }
         }
         if let (inner, words) = shared.table.unwrap(index, arguments) { add(inner, words) }
         for queued in session.transaction.queue?.commands ?? [] { queued.withArguments { add(queued.index, $0) } }
