@@ -38,7 +38,8 @@ enum RedisReply: Hashable, CustomStringConvertible {
 
     /// Whether the reply is an error that depends on the cluster's state or limits, and not on the data.
     var isRefusal: Bool {
-        guard let line = errorLine else { return false }
+        // A write across groups that is partly applied quotes the refusal of its other part.
+        guard let line = errorLine, !isUnknownOutcome else { return false }
         let codes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING", "EXECABORT", "UNBLOCKED"]
         let awaitsUpgrade = ["feature level", "must confirm"].contains { line.contains($0) }
         return codes.contains { line.hasPrefix($0) } || isAtLimit || awaitsUpgrade || hasLostUpload || followsFailure
