@@ -84,11 +84,13 @@ import Testing
     @Test func `a closed connection without a login holds no keys`() throws {
         try #require(try admin.ask("ACL SETUSER default >word") == "+OK")
         let stranger = try WordClient(harness)
-        try stranger.channel.fakeStream().queuedBytes = 64 << 20
-        try stranger.channel.fakeStream().isWritable = false
+        let session = try stranger.connection.session
+        // Unread replies keep its commands from being refused.
+        (session.backlog.isWritable, session.backlog.unreadBytes) = (false, 1 << 30)
+        defer { session.backlog = OutputBacklog() }
         try stranger.ask("SET a old;AUTH wrong;FLUSHALL;SET a old")
         try stranger.channel.fakeStream().endInput()
-        try #require(try stranger.connection.session.reader.isPaused)
+        try #require(session.reader.isPaused)
         #expect(try admin.ask("SET a new") == "+OK")
     }
 

@@ -91,6 +91,20 @@ struct ClosedConnectionTests {
         #expect(harness.text("k") == "new")
     }
 
+    @Test func `values that will be uploaded do not count towards the size of an unread command`() throws {
+        let small = try RESPHarness.withSmallPages { $0.commandBytesMax = 1_000 }
+        let other = try small.connect()
+        small.service.hold()
+        _ = try small.pipeline("GET other", "DBSIZE", "PING")
+        _ = try small.send(encode(["SET", "k", String(repeating: "x", count: 10_000)]))
+        try small.channel.fakeStream().endInput()
+        small.service.serveWithoutHolding()
+        #expect(try small.pipeline("SET j new", "SET k new", on: other) == "+OK")
+        small.service.release()
+        small.channel.embeddedEventLoop.run()
+        #expect(try small.received(on: other) == "+OK\r\n")
+    }
+
     @Test func `a value that is partly stored holds only the keys of its own and later commands`() throws {
         let small = try RESPHarness.withSmallPages()
         let other = try small.connect()

@@ -65,11 +65,7 @@ struct UnreadCommands {
     /// Returns the number of bytes that were used, or nil if more are needed.
     private mutating func parse(_ bytes: UnsafeRawBufferPointer, _ body: (Arguments, Int) -> Void) -> Int? {
         guard begun?.gap == nil else { return nil }
-        var step = begun == nil ? parser.parse(bytes) : parser.parseArguments(bytes, after: 0)
-        while case .longArgument(let argument) = step, argument.length <= Limits.keyBytesMax {
-            step = parser.take(argument, in: bytes, after: 0)
-        }
-        switch step {
+        switch begun == nil ? parser.parse(bytes) : parser.parseArguments(bytes, after: 0) {
         case .command(let size) where begun != nil:
             takeWords(bytes).withArguments { body($0, commandOffset) }
             parser.reset()
@@ -83,8 +79,10 @@ struct UnreadCommands {
             parser.reset()
             return size
         case .longArgument(let argument):
+            let keptBytes = argument.length <= Limits.keyBytesMax ? argument.length : 0
+            guard argument.start + keptBytes <= bytes.count else { return nil }
             var words = takeWords(bytes)
-            words.append([])
+            words.append(bytes[argument.start...].prefix(keptBytes))
             begun = Begun(words: words, gap: (argument.length + 2, parser.unparsedCount - 1))
             return argument.start
         case .oversized:
