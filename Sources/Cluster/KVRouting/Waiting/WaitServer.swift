@@ -81,8 +81,8 @@ package final class WaitServer: @unchecked Sendable {
     /// Notes that this node has begun or ceased to lead a group.
     package func waitersFollow(_ group: GroupReplica) {
         assert(core.home.isCurrentOrIdle)
-        // A founded log has one entry, and its first leader adds another. That leader inherits no waiters.
-        if group.isLeader, group.id != .controller, group.lastIndex > 2 {
+        // The leader of the first term inherits no waiters.
+        if group.isLeader, group.id != .controller, group.term > 1 {
             gatheredAt = core.clock.monotonicNanoseconds + Self.gatheringNanoseconds
         }
         dismissMisplacedWaiters()
