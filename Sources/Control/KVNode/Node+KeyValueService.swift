@@ -58,6 +58,8 @@ extension Node: KeyValueService {
 
     package func withdraw(_ client: UInt64) { requests.waits.withdraw(client) }
 
+    package func putBack(_ elements: UndeliveredElements) { requests.waits.putBack(elements) }
+
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) {
         requests.waits.dismiss(claim, because: error)
     }

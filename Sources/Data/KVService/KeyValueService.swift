@@ -124,6 +124,9 @@ package protocol KeyValueService: ChangeService {
     /// The client then needs a new `ClaimStamp.client`, because a shard remembers only one claim per client.
     func dismiss(_ claim: ClaimStamp, because error: ServiceError)
 
+    /// Returns elements to their key, because the client has left since they were popped.
+    func putBack(_ elements: UndeliveredElements)
+
     /// Reserves memory for a reply, and then calls the `start` closure on any thread.
     ///
     /// The closure receives the reservation, or nil if there is no memory limit.
@@ -150,6 +153,10 @@ extension KeyValueService {
     package func uploadService(for key: UnsafeRawBufferPointer) throws(ServiceError) -> any KeyValueService { self }
 
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { withdraw(claim.client) }
+
+    package func putBack(_ elements: UndeliveredElements) {
+        submit(elements.write, to: GatheringSink(count: 1) { _ in })
+    }
 
     package func submit(_ turn: TurnBatch, from loop: any ConnectionLoop) {
         var batch = RequestBatch()

@@ -1,5 +1,5 @@
 package import KVRequests
-import KVService
+package import KVService
 
 // A blocking request's permissions are checked when it arrives, and again whenever the user table changes.
 
@@ -22,6 +22,7 @@ extension ClientSession {
 
     package func withdraw(_ client: UInt64) { service.withdraw(client) }
     package func dismiss(_ claim: ClaimStamp, because error: ServiceError) { service.dismiss(claim, because: error) }
+    package func putBack(_ elements: UndeliveredElements) { service.putBack(elements) }
     package var isCutOff: Bool { service.isCutOff }
 
     /// The prefixes of the keys and channels that the client may read.

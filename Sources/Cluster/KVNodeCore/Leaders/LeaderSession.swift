@@ -13,7 +13,7 @@ package final class LeaderSession: @unchecked Sendable {
     /// Restarts the command if the error is nil, and fails the command otherwise.
     package typealias Retry = @Sendable (ServiceError?) -> Void
 
-    private static let retryNanoseconds: UInt64 = 50_000_000
+    package static let retryNanoseconds: UInt64 = 50_000_000
 
     private let leaders: LeaderDirectory
     private let calls: PeerCalls

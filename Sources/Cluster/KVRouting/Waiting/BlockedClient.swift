@@ -287,9 +287,7 @@ final class BlockedClient: @unchecked Sendable {
             return overload == nil ? sweep() : session.later { self.sweep() }
         }
         guard !atRisk.isEmpty else { return finish(.failure(failure)) }
-        guard failure.isPassing, !isTooLate(since: began), waits.core.lifecycle.retirement == nil else {
-            return abandon(because: failure)
-        }
+        guard waits.mayRetry(after: failure, since: began) else { return abandon(because: failure) }
         if isWithdrawn, now - began >= waits.core.settings.leaderWaitNanoseconds {
             answer(.failure(outcome(after: failure)))
         }
@@ -324,27 +322,6 @@ final class BlockedClient: @unchecked Sendable {
         return atRisk.isEmpty ? error : unknown
     }
 
-    private func putBack(_ batch: RequestBatch, since began: UInt64) {
-        let sink = GatheringSink(count: 1) { [self] results in
-            guard case .failure(let error) = results[0] else { return }
-            waits.core.home.perform { [self] in
-                if error.isPassing, !isTooLate(since: began), waits.core.lifecycle.retirement == nil {
-                    return session.later { self.putBack(batch, since: began) }
-                }
-                waits.core.log.warning(
-                    "cannot put back an element that was popped for a blocked client; it may be lost",
-                    metadata: ["error": "\(error.message)"]
-                )
-            }
-        }
-        waits.router.submit(batch, to: sink)
-    }
-
-    /// Whether it is too late to safely retry an operation that started at the given time.
-    ///
-    /// Shards remember claims and idempotency tokens only for a limited time, so retries stop after half of that time.
-    private func isTooLate(since began: UInt64) -> Bool { now - began > ClaimStamp.keptMilliseconds / 2 * 1_000_000 }
-
     /// Tells the leaders to cancel this client's waits.
     private func recall() {
         session.tellLeaders(.withdraw) { group in
@@ -360,10 +337,9 @@ final class BlockedClient: @unchecked Sendable {
         recall()
         session.reset()
         atRisk = []
-        if completion == nil, case .success(let reply?) = result,
-            let batch = RequestBatch(puttingBack: reply, of: request)
+        if completion == nil, case .success(let reply?) = result, let elements = UndeliveredElements(reply, of: request)
         {
-            putBack(batch, since: now)
+            waits.putBack(elements)
         }
         answer(result)
     }

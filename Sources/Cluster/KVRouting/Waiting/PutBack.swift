@@ -1,42 +1,37 @@
-import KVBase
+import KVNodeCore
 import KVRequests
+package import KVService
+import Logging
 
-extension RequestBatch {
-    /// Creates an idempotent write that puts back popped elements, for when the client never got the reply.
-    ///
-    /// Returns nil for moves and stream reads, because their elements are still stored.
-    init?(puttingBack reply: OwnedReply, of request: BlockingRequest) {
-        guard let parts = (try? CollectionResult(reply))?.values, parts.count == 2, let name = parts[0].bytes,
-            let elements = parts[1].values, !elements.isEmpty,
-            let source = request.sources.first(where: { Database.name(of: $0.key).elementsEqual(name) }),
-            let command = source.take.withUnsafeBytes(Self.opposite)
-        else { return nil }
-        var words = [source.key]
-        if command == .zadd {
-            // Use NX, so that a member that was added again since the pop keeps its newer score.
-            words.append(Array("NX".utf8))
-            for element in elements {
-                guard let member = element.values?.first?.bytes, let score = element.values?.last?.score else {
-                    return nil
-                }
-                words += [Array(ScoreText.write(score).utf8), member]
-            }
-        } else {
-            words += elements.reversed().compactMap(\.bytes)
-        }
-        var token = Array("put back".utf8)
-        request.claim.append(to: &token)
-        self.init()
-        collection(command, words, tag: 0)
-        doLastOnce(token: token, keepMilliseconds: ClaimStamp.keptMilliseconds)
+extension Waits {
+    /// Returns popped elements to their key, and retries for as long as that is safe.
+    package func putBack(_ elements: UndeliveredElements) {
+        core.home.perform { [self] in submit(elements, since: core.clock.monotonicNanoseconds) }
     }
 
-    private static func opposite(of take: UnsafeRawBufferPointer) -> CollectionCommand? {
-        guard case .collection(let pop)? = (try? Request(take, from: .logged))?.body else { return nil }
-        switch pop.command {
-        case .lmpop: return isWord(pop.arguments[2], "LEFT") ? .lpush : .rpush
-        case .zmpop: return .zadd
-        default: return nil
+    /// Whether an operation that started at the given time may be retried after this error.
+    ///
+    /// Shards remember claims and idempotency tokens only for a limited time, so retries stop after half of that time.
+    func mayRetry(after error: ServiceError, since began: UInt64) -> Bool {
+        error.isPassing && core.lifecycle.retirement == nil
+            && core.clock.monotonicNanoseconds - began <= ClaimStamp.keptMilliseconds / 2 * 1_000_000
+    }
+
+    private func submit(_ elements: UndeliveredElements, since began: UInt64) {
+        let sink = GatheringSink(count: 1) { [self] results in
+            guard case .failure(let error) = results[0] else { return }
+            core.home.perform { [self] in
+                guard mayRetry(after: error, since: began) else {
+                    return core.log.warning(
+                        "cannot put back an element that was popped for a blocked client; it may be lost",
+                        metadata: ["error": "\(error.message)"]
+                    )
+                }
+                _ = core.home.schedule(afterNanoseconds: LeaderSession.retryNanoseconds) { [self] in
+                    submit(elements, since: began)
+                }
+            }
         }
+        router.submit(elements.write, to: sink)
     }
 }

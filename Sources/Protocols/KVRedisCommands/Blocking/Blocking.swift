@@ -101,13 +101,23 @@ struct Blocking: CommandHandlers {
         (request.endsWithProbeError, request.writers) = (endsWithProbeError, session.tracking.tracker?.writers)
         let keyHashes = sources.map(\.key.hashValue)
         noteBlocked(true, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
-        service.block(request) { result in
+        service.block(request) { [request] result in
             let end: @Sendable () -> Void = {
                 noteBlocked(false, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
-                next(result)
+                next(putsBack(result, of: request) ? .success(nil) : result)
             }
             if loop.eventLoop.inEventLoop { end() } else { loop.eventLoop.execute(end) }
         }
+    }
+
+    /// Puts popped elements back if the client has left; Redis would have ended its wait before the push.
+    private func putsBack(_ result: Result<OwnedReply?, ServiceError>, of request: BlockingRequest) -> Bool {
+        guard session.isClosed || session.isAborted || session.reader.inputHasEnded,
+            case .success(let reply?) = result, let elements = UndeliveredElements(reply, of: request)
+        else { return false }
+        service.putBack(elements)
+        state.errorLine = Self.inputEndedLine
+        return true
     }
 
     /// Records whether the client is blocked, for display in CLIENT LIST, INFO and the metrics.

@@ -25,6 +25,8 @@ private let commandsOnlyInRedis = Set(unsupportedGroups.flatMap(\.commands)).uni
     "memory|malloc-stats", "memory|purge", "memory|stats", "object|freq", "object|idletime",
 ])
 
+private let notAllowedLine = "ERR This Redis command is not allowed from script"
+
 /// Runs a script once, and serves its commands from `keys`.
 final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// The base cost of one Redis command, measured in script steps; the command's bytes are charged separately.
@@ -232,8 +234,10 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     @inline(never)
     private func note(errorReply: UnsafeRawBufferPointer, to request: ScriptRequest) {
         let words = request.words.prefix(2).map { String(decoding: $0.prefix(32), as: UTF8.self).lowercased() }
-        guard !commandsOnlyInRedis.isDisjoint(with: [words[0], words.joined(separator: "|")]) else { return }
-        lackedCommandLine = String(decoding: errorReply.dropFirst().dropLast(2), as: UTF8.self)
+        let line = String(decoding: errorReply.dropFirst().dropLast(2), as: UTF8.self)
+        let isHelp = words.last == "help" && line.hasPrefix(notAllowedLine)
+        guard isHelp || !commandsOnlyInRedis.isDisjoint(with: [words[0], words.joined(separator: "|")]) else { return }
+        lackedCommandLine = line
     }
 
     /// `redis.call` and `redis.pcall`.
@@ -247,7 +251,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         let listsKeys = !entry.isPlainInScripts && (arguments.matches(0, "KEYS") || arguments.matches(0, "SCAN"))
         let asksServer = entry.flags.contains(.alone) && ScriptInfo.answers(arguments)
         if !entry.isPlainInScripts, let reason = table.commands[index].reasonAgainstScripts, !listsKeys, !asksServer {
-            throw RESPError.own("ERR This Redis command is not allowed from script: \(reason)")
+            throw RESPError.own("\(notAllowedLine): \(reason)")
         }
         guard entry.accepts(argumentCount: arguments.count) else {
             throw RESPError.own("ERR Wrong number of args calling Redis command from script")

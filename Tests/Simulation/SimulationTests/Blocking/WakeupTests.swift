@@ -98,6 +98,21 @@ import Testing
         #expect(try (redis.replies(at: waiter) + redis.replies(at: other)).map(\.description) == ["[q a]", "[q b]"])
     }
 
+    @Test(arguments: [
+        ("BLPOP q 0", "RPUSH q a b", "LRANGE q 0 -1"), ("BZPOPMIN q 0", "ZADD q 1 a 2 b", "ZRANGE q 0 -1"),
+    ])
+    func `a push directly behind CLIENT KILL loses no element`(wait: String, push: String, read: String) throws {
+        let redis = try settledCluster()
+        redis.shareClients()
+        let id = try #require(redis.ask(["CLIENT ID"], at: waiter).first?.description.dropFirst())
+        try block(wait, at: waiter, in: redis)
+        // The push reaches the leader before the waiter's node can end the wait.
+        redis.send([push], at: leader)
+        #expect(try redis.ask(["CLIENT KILL ID \(id)"], at: other) == [.integer(1)])
+        try redis.placed.run(for: .milliseconds(100))
+        #expect(try redis.ask([read], at: other).map(\.description) == ["[a b]"])
+    }
+
     @Test func `a woken XREADGROUP reads its streams in all groups`() throws {
         let redis = try settledCluster(isDivided: true)
         try redis.ask(["b", "c", "d"].map { "XGROUP CREATE \($0) g $ MKSTREAM" }, at: leader)
