@@ -221,6 +221,7 @@ package final class RESPShared: Sendable {
         connectionTotal = registry.counter(.connectionsTotal, transport)
         connectionRejects = registry.counter(.rejectedTotal, transport, "too_many_connections")
         authenticator?.control.adopt(RuleCheck.shared.catalog)
+        oversight.pause.cover(listenerWith: sessionSource)
         superviseListeners()
         service.eviction?.observe { [limit = oversight.dataLimit] in limit.follow($0) }
     }

@@ -141,7 +141,7 @@ import Testing
     @Test(arguments: [
         "GET a", "SUBSCRIBE a", "MONITOR", "CLIENT TRACKING ON; GET a", "WATCH a; MULTI", "SET a 1; BLPOP b 0",
         "SET a 1; RENAME b c", "EVAL 'return 1' 1 a", "MULTI; EVAL 'return 1' 1 a; EXEC",
-        "MULTI; SET a 1; SUBSCRIBE a; EXEC",
+        "MULTI; SET a 1; PUBLISH a 1; EXEC", "MULTI; SUBSCRIBE a; EXEC",
         "XREAD BLOCK 0 STREAMS a $", "FUNCTION LIST",
     ])
     func `is freed after closing, even if replies arrive late`(commands: String) throws {

@@ -17,7 +17,10 @@ extension RESPShared {
                     .failure(ServiceError(.badRequest, "node \(settings.node) cannot decode a CLIENT command"))
                 )
             }
-            eventLoop.execute { reply(.success(self.directory.carryOut(order, on: eventLoop).encoded)) }
+            eventLoop.execute { [directory] in
+                let (answer, stopped) = directory.carryOut(order, on: eventLoop)
+                directory.complete(order, stopping: stopped) { reply(.success(answer.encoded)) }
+            }
         }
     }
 
@@ -38,23 +41,31 @@ struct ClientDirectory: Sendable {
     var mayHaveOtherNodes: Bool { isShared && shared.latestStatus?.peers.isEmpty != true }
 
     /// Carries out an order at this node; if it kills the `caller`, that session must close itself after its reply.
-    func carryOut(_ order: ClientOrder, on eventLoop: any EventLoop, caller: RedisSession? = nil) -> ClientAnswer {
+    ///
+    /// If the order has `stopped` any sessions, the caller must pass them to `complete`.
+    func carryOut(
+        _ order: ClientOrder,
+        on eventLoop: any EventLoop,
+        caller: RedisSession? = nil
+    ) -> (answer: ClientAnswer, stopped: [RedisSession]) {
         let now = shared.settings.now()
         let target = order.target.flatMap(shared.session)
-        var answer = ClientAnswer()
+        var (answer, stopped) = (ClientAnswer(), [RedisSession]())
         switch order {
         case .list(let choice):
             let found = (target.map { [$0.info] } ?? shared.clients).filter { choice.includes($0, now: now) }
             (answer.count, answer.lines) = (found.count, found.map { $0.line(now: now, shared.table) + "\n" }.joined())
         case .kill(let choice):
             let found = (target.map { [$0] } ?? shared.sessions).filter { choice.includes($0.info, now: now) }
-            for session in found where session !== caller { session.closeSoon() }
+            stopped = found.filter { $0 !== caller }
             answer.count = found.count
         case .find(let choice):
             if let target, choice.user ?? target.service.name == target.service.name { answer.count = 1 }
         case .unblock(let choice, let isError):
             guard let target, target.info.names.withLock(\.isBlocked) else { break }
-            guard choice.user ?? target.service.name == target.service.name else { return ClientAnswer(isDenied: true) }
+            guard choice.user ?? target.service.name == target.service.name else {
+                return (ClientAnswer(isDenied: true), [])
+            }
             target.eventLoop.execute {
                 target.blocking.interrupt(isError ? "UNBLOCKED client unblocked via CLIENT UNBLOCK" : nil)
             }
@@ -62,12 +73,29 @@ struct ClientDirectory: Sendable {
         case .pause(.none, _): shared.oversight.pause.end()
         case .pause(let scope, let milliseconds):
             shared.oversight.pause.begin(scope, for: .milliseconds(milliseconds), on: eventLoop)
+            stopped = shared.oversight.pause.sessions.filter { $0 !== caller }
         case .invalidate(_, let invalidations):
             guard let target else { break }
             target.onLoop { invalidations.forEach(target.tracking.deliver) }
             answer.count = 1
         }
-        return answer
+        return (answer, stopped)
+    }
+
+    /// Waits for the writes that stopped sessions have begun, and closes those that were killed.
+    ///
+    /// `completion` runs on any thread. Another node waits for the answer, so this wait ends before that node's timeout.
+    func complete(_ order: ClientOrder, stopping sessions: [RedisSession], _ completion: @escaping @Sendable () -> Void)
+    {
+        let kills = if case .kill = order { true } else { false }
+        RunningWrites.wait(in: sessions, atMost: TimeAmount(shared.settings.requestTimeout / 2)) { session in
+            guard kills, !session.isClosed else { return }
+            session.halt()
+            session.blocking.interrupt(nil)
+        } then: {
+            if kills { for session in sessions { session.closeSoon() } }
+            completion()
+        }
     }
 
     /// Carries out an order at one other node; `completion` runs on any thread.

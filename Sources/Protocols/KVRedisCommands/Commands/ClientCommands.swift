@@ -12,7 +12,7 @@ struct ClientCommands: CommandHandlers {
     /// Throws inside a transaction, whose commands cannot wait for other nodes.
     func requireOwnReply() throws(RESPError) {
         guard session.destination.isCapturing else { return }
-        throw .own(
+        throw .line(
             "ERR this CLIENT command needs the other nodes, so it is not allowed inside MULTI; send it on its own"
         )
     }
@@ -30,18 +30,22 @@ struct ClientCommands: CommandHandlers {
         let isShared = session.destination.isCapturing ? directory.mayHaveOtherNodes : directory.isShared
         let needsOthers = isShared && order.target.flatMap(shared.session) == nil
         if needsOthers { try requireOwnReply() }
-        let own = directory.carryOut(order, on: loop.eventLoop, caller: session)
-        guard needsOthers else {
+        let (own, stopped) = directory.carryOut(order, on: loop.eventLoop, caller: session)
+        guard needsOthers || (!stopped.isEmpty && !session.destination.isCapturing) else {
+            directory.complete(order, stopping: stopped) {}
             if let error = refusal(own) { throw error }
             return reply { write(own, &$0, $1) }
         }
         let sequence = expectCustom()
-        directory.sendToOthers(order) { result in
+        let answer: ClientDirectory.Completion = { result in
             guard let others = session.replies.value(of: result, orFail: sequence) else { return }
             var all = own
             all.add(others)
             guard let line = refusal(all)?.text else { return finish(sequence) { [all] in write(all, &$0, $1) } }
             session.replies.answer(sequence, .failed) { $0.writeError(line) }
+        }
+        directory.complete(order, stopping: stopped) {
+            if needsOthers { directory.sendToOthers(order, answer) } else { answer(.success(ClientAnswer())) }
         }
     }
 

@@ -21,11 +21,19 @@ final class ClientPause: Sendable {
     private let current = Atomic<UInt8>(Scope.none.rawValue)
     private let state = Mutex(State())
     private let restraints: Restraints
+    private let listeners = Mutex<[@Sendable () -> [RedisSession]]>([])
 
     init(_ restraints: Restraints) { self.restraints = restraints }
 
     var isOn: Bool { current.load(ordering: .relaxed) != Scope.none.rawValue }
     var scope: Scope { Scope(rawValue: current.load(ordering: .relaxed)) ?? .none }
+
+    /// The sessions of all listeners that a pause holds back.
+    var sessions: [RedisSession] { listeners.withLock { $0 }.flatMap { $0() } }
+
+    func cover(listenerWith sessions: @escaping @Sendable () -> [RedisSession]) {
+        listeners.withLock { $0.append(sessions) }
+    }
 
     /// Starts a pause.
     ///

@@ -15,6 +15,7 @@ struct ReplyQueue: SessionPart {
         fileprivate var pending = PendingReplies()
         fileprivate var output = ByteBuffer()
         fileprivate var longReplies = LongReplies()
+        fileprivate var delivery = DeliveryHold()
         fileprivate let charges: ReplyCharges?
 
         init(_ settings: RESPSettings) {
@@ -83,17 +84,41 @@ struct ReplyQueue: SessionPart {
     func flushTurn() {
         writeOutput()
         state.charges?.noteWritten(before: max(state.pending.head << 20, state.longReplies.sentTag))
-        if !state.longReplies.isEmpty { continueLongReply() }
+        if !state.longReplies.isEmpty, !isOutputHeld { continueLongReply() }
     }
+
+    /// Whether replies wait until other nodes have the client's messages.
+    var isOutputHeld: Bool { state.delivery.isActive && outputBytes > 0 }
+
+    func holdOutputForDelivery() { state.delivery.noteMessage() }
 
     /// Flushes the output without waiting for the end of the event loop's turn.
     ///
     /// Does nothing while a command is running, because a failed write would free that command's input.
     func writeOutputEarly() { if !session.reader.isProcessing { writeOutput() } }
 
+    /// Returns false if all output may be sent; otherwise it sends the part that may.
+    @inline(never)
+    private func holdsBackOutput(from transport: any SessionTransport) -> Bool {
+        let count = state.delivery.takeSendable(of: outputBytes) {
+            session.awaitDelivery {
+                state.delivery.noteDelivery()
+                session.markDirty()
+            }
+        }
+        guard count < outputBytes, !session.isAborted else { return false }
+        guard count > 0, let sendable = state.output.readSlice(length: count) else { return true }
+        state.output.discardReadBytes()
+        shared.sentBytes.add(UInt64(count))
+        transport.send(sendable)
+        if !session.backlog.isWritable, !session.isClosed { transport.countUnread(count) }
+        return true
+    }
+
     private func writeOutput() {
         let count = state.output.readableBytes
         guard count > 0, let transport = session.transport else { return }
+        if state.delivery.isActive, holdsBackOutput(from: transport) { return }
         shared.sentBytes.add(UInt64(count))
         transport.send(state.output)
         if state.output.capacity > RedisSession.keptBytesMax {

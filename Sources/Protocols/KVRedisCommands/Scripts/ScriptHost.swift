@@ -102,7 +102,11 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         session.database = order.database
         switch engine.run(job, self) {
         case .returned(let answer):
-            if answer.first == UInt8(ascii: "-") { buffers.tally.passOnError(answer.dropFirst()) }
+            if answer.first == UInt8(ascii: "-") {
+                buffers.tally.passOnError(answer.dropFirst())
+                let error = String(decoding: answer.dropFirst().dropLast(2), as: UTF8.self)
+                if let lackedCommandLine, error.contains(lackedCommandLine) { return .refused(error) }
+            }
             return .answer(reads?.prepended(to: answer) ?? answer, actions: actions)
         case .malformed(let reason): return .failure("ERR Error compiling script (new function): \(reason)")
         case .failed(let error, let line):
@@ -235,8 +239,10 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private func note(errorReply: UnsafeRawBufferPointer, to request: ScriptRequest) {
         let words = request.words.prefix(2).map { String(decoding: $0.prefix(32), as: UTF8.self).lowercased() }
         let line = String(decoding: errorReply.dropFirst().dropLast(2), as: UTF8.self)
-        let isHelp = words.last == "help" && line.hasPrefix(notAllowedLine)
-        guard isHelp || !commandsOnlyInRedis.isDisjoint(with: [words[0], words.joined(separator: "|")]) else { return }
+        let isLacked = line.hasPrefix(notAllowedLine) && (words.last == "help" || words[0] == "cluster")
+        guard isLacked || !commandsOnlyInRedis.isDisjoint(with: [words[0], words.joined(separator: "|")]) else {
+            return
+        }
         lackedCommandLine = line
     }
 

@@ -105,7 +105,7 @@ struct ScriptLauncher: CommandHandlers {
 
     /// Adds a script to the transaction that EXEC is building; it will run at the leader.
     func addToTransaction(_ order: ScriptOrder, isHidden: Bool = false) throws(RESPError) {
-        try addEarlierMessages(before: order)
+        try addMessages(routedBy: order.words.keys.first)
         var (first, program): ([UInt8]?, [UInt8]) = (nil, [])
         order.visitStoredKeys(first: 1) { first = Array($0) }
         // The leader cannot ask in the middle of a transaction, so each call has the slots, and the first has the source.

@@ -321,10 +321,15 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Closes without running or answering anything more.
     func abort() {
+        halt()
+        closeSoon()
+    }
+
+    /// Like `abort`, but leaves the closing to the caller, which can thus see the outcomes of the running commands.
+    func halt() {
         eventLoop.assertInEventLoop()
         isClosing = true
         stopOutput()
-        closeSoon()
     }
 
     /// Runs and answers nothing more, but delivers the output so far before it closes.

@@ -48,7 +48,7 @@ struct InvalidationDelivery: SessionPart {
         guard let id = tracker.options.redirect else { return ready.forEach(session.tracking.deliver) }
         let order = ClientOrder.invalidate(ClientChoice(ids: [id]), ready)
         guard let node = tracker.options.redirectNode else {
-            return shared.directory.carryOut(order, on: loop.eventLoop).count == 0 ? reportLoss(of: id) : ()
+            return shared.directory.carryOut(order, on: loop.eventLoop).answer.count == 0 ? reportLoss(of: id) : ()
         }
         tracker.isRedirecting = true
         shared.directory.send(order, to: node) { result in

@@ -42,7 +42,7 @@ struct Tracking: CommandHandlers {
         if let id = options.redirect {
             // Only administrators may redirect to a connection of another user.
             let search = ClientOrder.find(ClientChoice(ids: [id], user: service.isAdministrator ? nil : service.name))
-            if shared.directory.carryOut(search, on: loop.eventLoop).count == 0 {
+            if shared.directory.carryOut(search, on: loop.eventLoop).answer.count == 0 {
                 guard isOn, shared.directory.mayHaveOtherNodes else { throw Self.noTarget }
                 return try startTracking(options, after: search)
             }

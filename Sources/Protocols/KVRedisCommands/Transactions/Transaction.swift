@@ -160,6 +160,14 @@ struct Transaction: CommandHandlers {
         for command in queue.commands[(ahead?.commandCount ?? 0)...] where capture.refusal == nil {
             session.destination.run(command, capture)
         }
+        // The subscription would begin only after the commit, and miss the messages of the writes in between.
+        if !capture.actions.isEmpty, batch.items.count - first > capture.checks, subscribes(queue) {
+            capture.fail(.line("ERR a transaction cannot both subscribe and use keys; subscribe before MULTI"))
+        }
+        // A session cannot hold the script that would publish the messages.
+        if !capture.messages.isEmpty, stamp == nil, capture.refusal == nil, !batch.onlyReads(from: first) {
+            ScriptLauncher(session: session).addLastMessages(of: queue, to: capture)
+        }
         if let refusal = capture.refusal {
             if batch.items.count > first { batch.removeItems(from: first) }
             throw .discarding(becauseOf: refusal.text)
@@ -177,6 +185,12 @@ struct Transaction: CommandHandlers {
             queue.commands.contains(where: { !session.table.entries[$0.index].mayBeDispatchedEarly })
         {
             session.pipeline.holdCommands(until: session.replies.tail - 1)
+        }
+    }
+
+    private func subscribes(_ queue: CommandQueue) -> Bool {
+        queue.commands.contains {
+            ["subscribe", "psubscribe", "ssubscribe"].contains(shared.table.commands[$0.index].name)
         }
     }
 

@@ -48,18 +48,55 @@ import Testing
         #expect(try messages(of: pipeline, count: 7, delaying: slow) == (1...7).map(String.init))
     }
 
+    @Test(arguments: [["SET k 1", "PUBLISH news 1"], ["PUBLISH news 1", "HSET h f 1", "GET k"]])
+    func `the messages of two connections' transactions follow the order of the commits`(first: [String]) throws {
+        let redis = try ScriptedRedis()
+        try redis.ask(["SUBSCRIBE news"], at: subscriber)
+        redis.placed.hold { [publisher, subscriber] in $0.from == publisher && $0.to == subscriber }
+        #expect(try redis.ask(["MULTI"] + first + ["EXEC"], at: publisher).last?.elements?.count == first.count)
+        try redis.ask(["MULTI", "SET k 2", "PUBLISH news 2", "EXEC"], at: ScriptedRedis.leader)
+        try redis.placed.run(for: .milliseconds(40))
+        redis.placed.release()
+        #expect(try redis.pushes(2, at: subscriber).map { $0.element(2).description } == ["1", "2"])
+    }
+
+    @Test(arguments: [["PUBLISH news 1"], ["SET k 1", "PUBLISH news 1"], ["MULTI", "PUBLISH news 1", "EXEC"]])
+    func `PUBLISH is answered only once the subscriber's node has the message`(pipeline: [String]) throws {
+        let redis = try ScriptedRedis()
+        try redis.ask(["SUBSCRIBE news"], at: subscriber)
+        redis.placed.hold { [publisher, subscriber] in $0.from == publisher && $0.to == subscriber }
+        redis.send(pipeline, at: publisher)
+        redis.placed.world.after(40_000_000) { redis.placed.release() }
+        _ = try redis.replies(at: publisher)
+        #expect(try redis.ask(["UNSUBSCRIBE news"], at: subscriber).first?.element(0) == .bulk("message"))
+    }
+
+    @Test func `a pipeline of writes and messages does not wait for each message`() throws {
+        let redis = try ScriptedRedis()
+        try redis.ask(["SUBSCRIBE news"], at: subscriber)
+        redis.placed.hold { [publisher, subscriber] in $0.from == publisher && $0.to == subscriber }
+        redis.send(["PUBLISH news 1", "INCR n", "PUBLISH news 2", "INCR n"], at: publisher)
+        try redis.placed.run(for: .milliseconds(40))
+        #expect(try redis.ask(["GET n"], at: ScriptedRedis.leader) == [.bulk("2")])
+        redis.placed.release()
+        #expect(try redis.replies(at: publisher) == [1, 1, 1, 2].map(RedisReply.integer))
+    }
+
     @Test func `a script at the coordinator is not overtaken`() throws {
         let pipeline = [script(1, keys: "2 b c"), "PUBLISH news 2"]
         #expect(try messages(of: pipeline, count: 2, delaying: ScriptedRedis.leader, isDivided: true) == ["1", "2"])
     }
 
-    @Test func `a frozen subscriber's node does not make a script fail`() throws {
+    @Test(arguments: [true, false]) func `a frozen subscriber's node does not make a publisher fail`(
+        isScript: Bool
+    ) throws {
+        let publish = { isScript ? script($0) : "PUBLISH news \($0)" }
         let redis = try ScriptedRedis()
         try redis.ask(["SUBSCRIBE news"], at: subscriber)
         redis.placed.pause(subscriber)
-        #expect(try redis.ask([script(1)], at: publisher) == [.null])
+        #expect(try redis.ask([publish(1)], at: publisher)[0].errorLine == nil)
         let start = redis.placed.world.now
-        #expect(try redis.ask([script(2)], at: publisher) == [.null])
+        #expect(try redis.ask([publish(2)], at: publisher)[0].errorLine == nil)
         #expect(redis.placed.world.now - start < 50_000_000)
     }
 }

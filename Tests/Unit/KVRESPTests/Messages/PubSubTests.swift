@@ -83,9 +83,7 @@ import Testing
 
     @Test func `PUBLISH waits for the connection's earlier writes`() throws {
         let client = try WordClient(harness, "SUBSCRIBE a")
-        for commands in [
-            "SET k v; PUBLISH a 1", "SET k v; MULTI; PUBLISH a 1; EXEC", "MULTI; SET k v; PUBLISH a 1; EXEC",
-        ] {
+        for commands in ["SET k v; PUBLISH a 1", "SET k v; MULTI; PUBLISH a 1; EXEC"] {
             harness.service.hold()
             try publisher.ask(commands)
             #expect(try client.heard() == "", "\(commands)")
@@ -93,6 +91,11 @@ import Testing
             #expect(try publisher.heard().hasSuffix(":1"), "\(commands)")
             #expect(try client.heard() == "*3 message a 1", "\(commands)")
         }
+    }
+
+    @Test func `a transaction cannot both subscribe and use keys`() throws {
+        #expect(try publisher.ask("MULTI; SET k v; SUBSCRIBE a; EXEC").contains("-EXECABORT"))
+        #expect(try publisher.ask("GET k; PUBSUB NUMSUB a") == "$-1 *2 a :0")
     }
 
     @Test func `an aborted transaction neither publishes nor subscribes`() throws {

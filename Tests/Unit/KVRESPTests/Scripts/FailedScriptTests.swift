@@ -57,7 +57,8 @@ import Testing
         arguments: [Path.leader, .withoutKeys, .function],
         [
             "redis.call('RANDOMKEY')", "redis.call('OBJECT', 'IDLETIME', 'n')", "redis.call('MEMORY', 'STATS')",
-            "redis.call('VCARD', 'v')", "redis.call('CLIENT', 'HELP')", "string.rep('x', 1e9)",
+            "redis.call('VCARD', 'v')", "return redis.pcall('RANDOMKEY')", "redis.call('CLIENT', 'HELP')",
+            "string.rep('x', 1e9)",
         ]
     )
     func `loses them if Redis would have continued`(_ path: Path, _ ending: String) throws {

@@ -138,7 +138,7 @@ struct WriteGuard: SessionPart {
         judgeWaitingCommands()
         // The commands of an open transaction are judged at its EXEC.
         let (handled, head) = (session.transaction.isOpen ? nil : session.reader.handledBytes, session.replies.head)
-        if session.backlog.isWritable {
+        if session.backlog.isWritable, !session.replies.isOutputHeld {
             var failed = exchange(&state.failed, with: FailedCommands())
             failed.noteSent(before: head, arrived: arrivedBytes)
             if let handled { failed.forget(knownAt: handled) }

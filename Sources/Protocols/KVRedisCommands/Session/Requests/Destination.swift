@@ -189,6 +189,13 @@ struct Destination: SessionPart {
         command.withArguments { run(command.index, $0, capture) }
     }
 
+    /// Adds requests that the client has not asked for to a transaction; if that fails, the transaction is refused.
+    func addHidden(to capture: Capture, _ add: () throws(RESPError) -> Void) {
+        state.capture = capture
+        defer { state.capture = nil }
+        do { try add() } catch { capture.fail(.line(error.text)) }
+    }
+
     func run(_ index: Int, _ arguments: Arguments, _ capture: Capture) {
         state.capture = capture
         defer { state.capture = nil }

@@ -31,6 +31,7 @@ struct Sequencer: SessionPart {
 
     @inline(__always)
     var isActive: Bool { session.sequencerState.end != 0 && session.replies.head < session.sequencerState.end }
+    var hasOpenSequence: Bool { session.sequencerState.openSequenceCount > 0 }
     var waiting: [WaitingCommand] { session.sequencerState.waiting }
     var byteCount: Int { session.sequencerState.byteCount }
 
@@ -71,22 +72,22 @@ struct Sequencer: SessionPart {
     // MARK: Messages
 
     /// Notes that the connection may have published a message at this node.
-    func noteMessage() { session.sequencerState.messages = .published }
+    func noteMessage() {
+        session.sequencerState.messages = .published
+        session.replies.holdOutputForDelivery()
+    }
 
     /// Whether the next step must wait, because a script's messages from the leader could overtake earlier ones.
     @inline(never)
     private func awaitsMessages(before first: WaitingCommand) -> Bool {
         guard session.sequencerState.messages == .published else { return true }
         guard !first.isMessage, waiting.contains(where: { $0.hasScript(in: session) }) else { return false }
-        let delivery = shared.messages.hub.awaitDelivery {
-            loop.eventLoop.execute {
-                guard !session.isClosed else { return }
-                session.sequencerState.messages = .delivered
-                session.markDirty()
-            }
+        let isAwaited = session.awaitDelivery {
+            session.sequencerState.messages = .delivered
+            session.markDirty()
         }
-        session.sequencerState.messages = delivery == nil ? .delivered : .awaited
-        return delivery != nil
+        session.sequencerState.messages = isAwaited ? .awaited : .delivered
+        return isAwaited
     }
 
     // MARK: Steps
