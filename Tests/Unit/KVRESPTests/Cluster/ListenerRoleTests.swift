@@ -184,6 +184,8 @@ import Testing
             try WordClient(harness, "SUBSCRIBE a", "PSUBSCRIBE a z", "SSUBSCRIBE a"), try WordClient(harness)
         )
         let peer = harness.hub.attach(isPeer: true) {}
+        // This peer confirms no message, so PUBLISH must not wait for it.
+        harness.hub.set(peer, isAwaited: false)
         for kind in [Subscription.Kind.channel, .pattern, .shardChannel] {
             for name in ["a", "b"] {
                 try receive(.interest(Subscription(kind, Array(name.utf8)), count: 5), from: peer, harness)
