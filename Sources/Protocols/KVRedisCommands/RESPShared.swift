@@ -18,6 +18,8 @@ final class ClientInfo: Sendable {
         var isRESP3 = false
         var isReadOnly = false
         var isBlocked = false
+        /// Hides the client from CLIENT commands until its connection has closed.
+        var isKilled = false
         var listening = ListeningSummary()
         var isMonitor = false
         var database = 0

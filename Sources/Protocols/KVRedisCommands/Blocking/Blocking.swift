@@ -78,25 +78,30 @@ struct Blocking: CommandHandlers {
         milliseconds: UInt64,
         _ write: @escaping ElementWriter
     ) {
-        wait(for: sources, milliseconds: milliseconds, endsWithProbeError: false) { endBlocking(sequence, $0, write) }
+        wait(for: sources, milliseconds: milliseconds, hasTried: false) { endBlocking(sequence, $0, write) }
     }
 
     /// Waits until one of the sources has an element; `next` runs on the event loop, and must call `endBlocking`.
+    ///
+    /// Set `hasTried` if the command has already looked for an element without waiting.
     func wait(
         for sources: [BlockingRequest.Source],
         milliseconds: UInt64,
-        endsWithProbeError: Bool,
+        hasTried: Bool,
+        endsWithProbeError: Bool = false,
         then next: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
     ) {
         if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
-        guard !state.isInterrupted else { return next(.success(nil)) }
+        // As in Redis, a client that has closed its side still gets an element for which it need not wait.
+        let triesOnce = !hasTried && state.errorLine == Self.inputEndedLine
+        guard !state.isInterrupted || triesOnce else { return next(.success(nil)) }
         var claim = state.claim ?? ClaimStamp(client: shared.settings.random(), sequence: 0)
         claim.sequence += ClaimStamp.attemptsMax
         state.claim = claim
         var request = BlockingRequest(
             claim: claim,
             sources: sources,
-            timeoutMilliseconds: milliseconds == 0 ? nil : milliseconds
+            timeoutMilliseconds: triesOnce ? 1 : milliseconds == 0 ? nil : milliseconds
         )
         (request.endsWithProbeError, request.writers) = (endsWithProbeError, session.tracking.tracker?.writers)
         let keyHashes = sources.map(\.key.hashValue)
@@ -104,17 +109,18 @@ struct Blocking: CommandHandlers {
         service.block(request) { [request] result in
             let end: @Sendable () -> Void = {
                 noteBlocked(false, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
-                next(putsBack(result, of: request) ? .success(nil) : result)
+                let hasLeft = session.isClosed || session.isAborted || (session.reader.inputHasEnded && !triesOnce)
+                next(hasLeft && putsBack(result, of: request) ? .success(nil) : result)
             }
             if loop.eventLoop.inEventLoop { end() } else { loop.eventLoop.execute(end) }
         }
     }
 
-    /// Puts popped elements back if the client has left; Redis would have ended its wait before the push.
+    /// Puts back the elements that were popped for a client that has left; Redis would have ended its wait before the push.
     private func putsBack(_ result: Result<OwnedReply?, ServiceError>, of request: BlockingRequest) -> Bool {
-        guard session.isClosed || session.isAborted || session.reader.inputHasEnded,
-            case .success(let reply?) = result, let elements = UndeliveredElements(reply, of: request)
-        else { return false }
+        guard case .success(let reply?) = result, let elements = UndeliveredElements(reply, of: request) else {
+            return false
+        }
         service.putBack(elements)
         state.errorLine = Self.inputEndedLine
         return true

@@ -19,7 +19,7 @@ extension RESPShared {
             }
             eventLoop.execute { [directory] in
                 let (answer, stopped) = directory.carryOut(order, on: eventLoop)
-                directory.complete(order, stopping: stopped) { reply(.success(answer.encoded)) }
+                directory.complete(order, stopping: stopped) { reply($0.map { _ in answer.encoded }) }
             }
         }
     }
@@ -32,6 +32,10 @@ struct ClientDirectory: Sendable {
     typealias Completion = @Sendable (Result<ClientAnswer, ServiceError>) -> Void
 
     fileprivate static let service = "clients"
+    private static let writeStillRuns = ServiceError(
+        .unknownOutcome,
+        "the clients are stopped, but a write that one of them has begun may still take effect; see 'kvctl status'"
+    )
 
     let shared: RESPShared
 
@@ -58,6 +62,7 @@ struct ClientDirectory: Sendable {
         case .kill(let choice):
             let found = (target.map { [$0] } ?? shared.sessions).filter { choice.includes($0.info, now: now) }
             stopped = found.filter { $0 !== caller }
+            for session in stopped { session.info.names.withLock { $0.isKilled = true } }
             answer.count = found.count
         case .find(let choice):
             if let target, choice.user ?? target.service.name == target.service.name { answer.count = 1 }
@@ -84,17 +89,20 @@ struct ClientDirectory: Sendable {
 
     /// Waits for the writes that stopped sessions have begun, and closes those that were killed.
     ///
-    /// `completion` runs on any thread. Another node waits for the answer, so this wait ends before that node's timeout.
-    func complete(_ order: ClientOrder, stopping sessions: [RedisSession], _ completion: @escaping @Sendable () -> Void)
-    {
+    /// `completion` runs on any thread. Another node waits for the answer, so this wait fails before that node's timeout.
+    func complete(
+        _ order: ClientOrder,
+        stopping sessions: [RedisSession],
+        _ completion: @escaping @Sendable (Result<Void, ServiceError>) -> Void
+    ) {
         let kills = if case .kill = order { true } else { false }
         RunningWrites.wait(in: sessions, atMost: TimeAmount(shared.settings.requestTimeout / 2)) { session in
             guard kills, !session.isClosed else { return }
             session.halt()
             session.blocking.interrupt(nil)
-        } then: {
+        } then: { hasTimedOut in
             if kills { for session in sessions { session.closeSoon() } }
-            completion()
+            completion(hasTimedOut ? .failure(Self.writeStillRuns) : .success(()))
         }
     }
 
@@ -111,8 +119,12 @@ struct ClientDirectory: Sendable {
             return sendToAll(order, completion)
         }
         send(order, to: node) { result in
-            if case .success(let answer) = result, answer.hasFoundClient { return completion(result) }
-            sendToAll(order, completion)
+            switch result {
+            case .success(let answer) where answer.hasFoundClient: completion(result)
+            // That node has found the client, and a second order would not.
+            case .failure(let error) where error.message == Self.writeStillRuns.message: completion(result)
+            default: sendToAll(order, completion)
+            }
         }
     }
 

@@ -31,7 +31,8 @@ struct ClientChoice: Equatable, Sendable {
             address ?? info.remoteAddress == info.remoteAddress, localAddress ?? info.localAddress == info.localAddress
         else { return false }
         return info.names.withLock {
-            user ?? $0.user == $0.user && (kind == .any || kind == ($0.listening.isSubscriber ? .pubsub : .normal))
+            !$0.isKilled && user ?? $0.user == $0.user
+                && (kind == .any || kind == ($0.listening.isSubscriber ? .pubsub : .normal))
         }
     }
 

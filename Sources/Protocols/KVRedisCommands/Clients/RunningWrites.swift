@@ -5,12 +5,15 @@ import Synchronization
 ///
 /// Redis runs one command at a time, so its data stands still once CLIENT PAUSE or KILL is answered.
 final class RunningWrites: Sendable {
+    typealias Completion = @Sendable (_ hasTimedOut: Bool) -> Void
+
     private static let pollInterval = TimeAmount.milliseconds(1)
 
     private let busyLoopCount: Atomic<Int>
-    private let completion: @Sendable () -> Void
+    private let hasTimedOut = Atomic(false)
+    private let completion: Completion
 
-    private init(loopCount: Int, _ completion: @escaping @Sendable () -> Void) {
+    private init(loopCount: Int, _ completion: @escaping Completion) {
         busyLoopCount = Atomic(loopCount)
         self.completion = completion
     }
@@ -20,10 +23,10 @@ final class RunningWrites: Sendable {
         in sessions: [RedisSession],
         atMost patience: TimeAmount,
         after stop: @escaping @Sendable (RedisSession) -> Void,
-        then completion: @escaping @Sendable () -> Void
+        then completion: @escaping Completion
     ) {
         let byLoop = Dictionary(grouping: sessions) { ObjectIdentifier($0.loop) }.values
-        guard !byLoop.isEmpty else { return completion() }
+        guard !byLoop.isEmpty else { return completion(false) }
         let wait = RunningWrites(loopCount: byLoop.count, completion)
         for sessions in byLoop {
             let eventLoop = sessions[0].eventLoop
@@ -38,8 +41,11 @@ final class RunningWrites: Sendable {
         let busy = sessions.filter(\.hasRunningWrite)
         if !busy.isEmpty, eventLoop.now < deadline {
             eventLoop.scheduleTask(in: Self.pollInterval) { self.poll(busy, on: eventLoop, until: deadline) }
-        } else if busyLoopCount.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 {
-            completion()
+            return
+        }
+        if !busy.isEmpty { hasTimedOut.store(true, ordering: .relaxed) }
+        if busyLoopCount.subtract(1, ordering: .acquiringAndReleasing).newValue == 0 {
+            completion(hasTimedOut.load(ordering: .relaxed))
         }
     }
 }

@@ -32,7 +32,7 @@ struct ClientCommands: CommandHandlers {
         if needsOthers { try requireOwnReply() }
         let (own, stopped) = directory.carryOut(order, on: loop.eventLoop, caller: session)
         guard needsOthers || (!stopped.isEmpty && !session.destination.isCapturing) else {
-            directory.complete(order, stopping: stopped) {}
+            directory.complete(order, stopping: stopped) { _ in }
             if let error = refusal(own) { throw error }
             return reply { write(own, &$0, $1) }
         }
@@ -44,8 +44,9 @@ struct ClientCommands: CommandHandlers {
             guard let line = refusal(all)?.text else { return finish(sequence) { [all] in write(all, &$0, $1) } }
             session.replies.answer(sequence, .failed) { $0.writeError(line) }
         }
-        directory.complete(order, stopping: stopped) {
-            if needsOthers { directory.sendToOthers(order, answer) } else { answer(.success(ClientAnswer())) }
+        directory.complete(order, stopping: stopped) { local in
+            guard needsOthers else { return answer(local.map { ClientAnswer() }) }
+            directory.sendToOthers(order) { others in answer(local.flatMap { others }) }
         }
     }
 

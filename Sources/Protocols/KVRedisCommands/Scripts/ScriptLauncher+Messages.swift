@@ -18,8 +18,6 @@ extension ScriptLauncher {
 
     /// Sends the messages that are left at the end of a transaction to the leader of its last write.
     func addLastMessages(of queue: CommandQueue, to capture: Capture) {
-        // Any other action, such as that of SELECT, changes the connection, and the messages must not overtake it.
-        guard capture.actions.count == capture.unrepeatableActions.count else { return }
         var key: [UInt8]?
         for queued in queue.commands.reversed() where key == nil {
             let command = shared.table.commands[queued.index]

@@ -19,6 +19,8 @@ struct Transaction: CommandHandlers {
     private static let surveyNames: Set = [
         "cluster", "dbsize", "flushall", "flushdb", "info", "keys", "randomkey", "scan", "wait", "waitaof",
     ]
+    private static let subscribeNames: Set = ["subscribe", "psubscribe", "ssubscribe"]
+    private static let unsubscribeNames: Set = ["unsubscribe", "punsubscribe", "sunsubscribe"]
 
     /// The commands queued since MULTI; nil if no transaction is open.
     var queue: CommandQueue? { state.queue }
@@ -161,11 +163,13 @@ struct Transaction: CommandHandlers {
             session.destination.run(command, capture)
         }
         // The subscription would begin only after the commit, and miss the messages of the writes in between.
-        if !capture.actions.isEmpty, batch.items.count - first > capture.checks, subscribes(queue) {
+        if !capture.actions.isEmpty, batch.items.count - first > capture.checks, has(Self.subscribeNames, in: queue) {
             capture.fail(.line("ERR a transaction cannot both subscribe and use keys; subscribe before MULTI"))
         }
-        // A session cannot hold the script that would publish the messages.
-        if !capture.messages.isEmpty, stamp == nil, capture.refusal == nil, !batch.onlyReads(from: first) {
+        // A session cannot hold the script that would publish the messages, and they must not overtake an UNSUBSCRIBE.
+        if !capture.messages.isEmpty, stamp == nil, capture.refusal == nil, !batch.onlyReads(from: first),
+            !has(Self.unsubscribeNames, in: queue)
+        {
             ScriptLauncher(session: session).addLastMessages(of: queue, to: capture)
         }
         if let refusal = capture.refusal {
@@ -188,10 +192,8 @@ struct Transaction: CommandHandlers {
         }
     }
 
-    private func subscribes(_ queue: CommandQueue) -> Bool {
-        queue.commands.contains {
-            ["subscribe", "psubscribe", "ssubscribe"].contains(shared.table.commands[$0.index].name)
-        }
+    private func has(_ names: Set<String>, in queue: CommandQueue) -> Bool {
+        queue.commands.contains { names.contains(shared.table.commands[$0.index].name) }
     }
 
     private func beginCapture(checking watched: WatchedKeys) -> Capture {

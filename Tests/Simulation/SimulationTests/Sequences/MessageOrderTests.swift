@@ -48,7 +48,10 @@ import Testing
         #expect(try messages(of: pipeline, count: 7, delaying: slow) == (1...7).map(String.init))
     }
 
-    @Test(arguments: [["SET k 1", "PUBLISH news 1"], ["PUBLISH news 1", "HSET h f 1", "GET k"]])
+    @Test(arguments: [
+        ["SET k 1", "PUBLISH news 1"], ["PUBLISH news 1", "HSET h f 1", "GET k"],
+        ["SELECT 1", "SET k 1", "PUBLISH news 1"],
+    ])
     func `the messages of two connections' transactions follow the order of the commits`(first: [String]) throws {
         let redis = try ScriptedRedis()
         try redis.ask(["SUBSCRIBE news"], at: subscriber)
@@ -80,6 +83,18 @@ import Testing
         #expect(try redis.ask(["GET n"], at: ScriptedRedis.leader) == [.bulk("2")])
         redis.placed.release()
         #expect(try redis.replies(at: publisher) == [1, 1, 1, 2].map(RedisReply.integer))
+    }
+
+    @Test(arguments: [
+        ["MULTI", "INCR b", "PUBLISH news 1", "EXEC"],
+        ["EVAL redis.call('incr',KEYS[1]);redis.call('publish','news',1) 1 b"],
+    ])
+    func `a message follows the keyspace event of the write before it`(pipeline: [String]) throws {
+        let redis = try ScriptedRedis()
+        try redis.ask(["CONFIG SET notify-keyspace-events KA"], at: ScriptedRedis.leader)
+        try redis.ask(["SUBSCRIBE news", "SUBSCRIBE __keyspace@0__:b"], at: subscriber)
+        try redis.ask(pipeline, at: publisher)
+        #expect(try redis.pushes(2, at: subscriber).map { $0.element(2).description } == ["incrby", "1"])
     }
 
     @Test func `a script at the coordinator is not overtaken`() throws {

@@ -47,6 +47,19 @@ import Testing
         #expect(try harness.received().hasPrefix("+OK\r\n-UNBLOCKED too many commands"))
     }
 
+    @Test(arguments: [
+        ("RPUSH q a", ":1 *2 $1 q $1 a +OK"),
+        ("DEL q", ":0 -UNBLOCKED the client has closed its side of the connection"),
+    ])
+    func `a client that has closed its side gets only an element that is there`(first: String, replies: String) throws {
+        let harness = try RESPHarness()
+        harness.service.hold()
+        _ = try harness.send([first, "BLPOP q 0", "SET k v"].flatMap { encode(line: $0) })
+        try harness.channel.fakeStream().endInput()
+        harness.service.release()
+        #expect(try harness.received().split(separator: "\r\n").joined(separator: " ") == replies)
+    }
+
     @Test func `a wait that ends at that limit stops the later writes to its keys`() throws {
         let harness = try RESPHarness { $0.queuedBytesMax = 100 }
         harness.service.hold()

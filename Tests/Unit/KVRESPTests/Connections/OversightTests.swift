@@ -177,4 +177,23 @@ import Testing
         #expect(try harness.pipeline("CLIENT KILL MAXAGE 6 SKIPME no", on: young) == ":0")
         #expect(try harness.pipeline("CLIENT KILL MAXAGE 5 SKIPME no", on: young) == ":1")
     }
+
+    @Test func `a killed client is not listed or killed again`() throws {
+        let harness = try RESPHarness()
+        let (victim, killer) = (try WordClient(harness), try WordClient(harness))
+        let id = try victim.ask("CLIENT ID").dropFirst()
+        #expect(try killer.ask("CLIENT KILL ID \(id); CLIENT LIST ID \(id); CLIENT KILL ID \(id)") == ":1 :0")
+    }
+
+    @Test(arguments: ["CLIENT PAUSE 60000 WRITE", "CLIENT KILL TYPE normal"])
+    func `an order fails if a stopped client's write outlasts the wait`(order: String) throws {
+        let harness = try RESPHarness()
+        let (writer, killer) = (try WordClient(harness), try WordClient(harness))
+        harness.service.hold()
+        try writer.ask("SET k v")
+        #expect(try killer.ask(order) == "")
+        killer.channel.embeddedEventLoop.advanceTime(by: .seconds(3))
+        #expect(try killer.heard().contains("may still take effect"))
+        harness.service.release()
+    }
 }
