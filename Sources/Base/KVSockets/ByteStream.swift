@@ -16,6 +16,8 @@ package protocol ByteStream: AnyObject {
     var deliveredBytes: Int { get }
     /// An upper bound on the input that has reached this host, but not yet the owner; it costs a system call.
     var pendingInputBytes: Int { get }
+    /// Whether the end of the input has reached this host, even if the owner has yet to learn of it; it costs a system call.
+    var hasEndArrived: Bool { get }
     /// The error that has broken the connection, if any.
     var failure: (any Error)? { get }
 
@@ -40,9 +42,10 @@ package protocol ByteStream: AnyObject {
     func close()
 }
 
+// The defaults suit a stream that never holds back input.
 extension ByteStream {
-    /// The default suits a stream that never holds back input.
     package var pendingInputBytes: Int { 0 }
+    package var hasEndArrived: Bool { false }
 }
 
 package protocol ByteStreamOwner: AnyObject {

@@ -1,4 +1,3 @@
-import Glibc
 import NIOCore
 
 /// Opens an accepted socket only after the owners of all sockets that had closed by then have learned of that.
@@ -27,17 +26,10 @@ final class ConnectionOrder: @unchecked Sendable {
         let sockets = exchange(&waiting, with: [])
         let visits = sets.map { set in set.eventLoop.submit { set.serveEndedStreams() } }
         EventLoopFuture.whenAllComplete(visits, on: sets[0].eventLoop).whenComplete { [self] _ in
-            for (accepted, hasEnded) in zip(sockets, Self.haveEnded(sockets)) { open(accepted, hasEnded) }
+            let ended = SocketConditions.haveInputsEnded(of: sockets.map(\.socket))
+            for (accepted, hasEnded) in zip(sockets, ended) { open(accepted, hasEnded) }
             isInRound = false
             beginRound()
         }
-    }
-
-    private static func haveEnded(_ sockets: [Accepted]) -> [Bool] {
-        // poll and epoll use the same bits.
-        let ended = Int16(SocketConditions.inputEnded.rawValue)
-        var watched = sockets.map { pollfd(fd: $0.socket, events: ended, revents: 0) }
-        _ = poll(&watched, nfds_t(watched.count), 0)
-        return watched.map { $0.revents != 0 }
     }
 }

@@ -15,6 +15,14 @@ struct SocketConditions: OptionSet {
 
     /// Whether the socket has failed, or both directions have ended; this is reported without being watched for.
     var isBroken: Bool { rawValue & KV_BROKEN != 0 }
+
+    /// Asks the kernel for each socket whether the other side has finished sending, or the connection has failed.
+    static func haveInputsEnded(of sockets: [CInt]) -> [Bool] {
+        // poll and epoll use the same bits.
+        var watched = sockets.map { pollfd(fd: $0, events: Int16(inputEnded.rawValue), revents: 0) }
+        _ = poll(&watched, nfds_t(watched.count), 0)
+        return watched.map { $0.revents != 0 }
+    }
 }
 
 /// The sockets of one event loop that have no channel.

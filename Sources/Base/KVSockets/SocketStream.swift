@@ -72,6 +72,8 @@ final class SocketStream: ByteStream {
         return Int(count) + (heldInput != nil || receiveSlot != nil ? 64 << 10 : 0)
     }
 
+    var hasEndArrived: Bool { stage == .closed || SocketConditions.haveInputsEnded(of: [descriptor])[0] }
+
     func open(for owner: (any ByteStreamOwner)?) {
         eventLoop.assertInEventLoop()
         precondition(stage != .closed, "a closed stream cannot be opened")

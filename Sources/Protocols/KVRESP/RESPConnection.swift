@@ -68,6 +68,7 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
     }
 
     var pendingInputBytes: Int { stream.pendingInputBytes }
+    var hasEndArrived: Bool { stream.hasEndArrived }
 
     func send(_ bytes: ByteBuffer) { stream.send(bytes) }
 

@@ -23,6 +23,7 @@ package final class FakeStream: ByteStream {
     package var queuedBytes = 0 { didSet { owner?.streamQueueChanged() } }
     package var deliveredBytes = 0
     package var pendingInputBytes = 0
+    package var hasEndArrived = false
     package private(set) var isReading = true
     package var failure: (any Error)? { nil }
 

@@ -18,6 +18,16 @@ import Testing
         }
     }
 
+    @Test func `a stream knows of a close that its owner has not read`() async throws {
+        try await Loopback.run { loopback in
+            let connection = try await loopback.accept(.plain)
+            defer { connection.stream.close() }
+            #expect(!connection.stream.hasEndArrived)
+            connection.channel.close(mode: .output, promise: nil)
+            try await loopback.until { connection.stream.hasEndArrived }
+        }
+    }
+
     @Test(arguments: Security.available)
     func `closing the output sends the queue and keeps reading`(security: Security) async throws {
         try await Loopback.run { loopback in

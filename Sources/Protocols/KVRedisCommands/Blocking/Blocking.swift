@@ -109,18 +109,25 @@ struct Blocking: CommandHandlers {
         service.block(request) { [request] result in
             let end: @Sendable () -> Void = {
                 noteBlocked(false, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
-                let hasLeft = session.isClosed || session.isAborted || (session.reader.inputHasEnded && !triesOnce)
-                next(hasLeft && putsBack(result, of: request) ? .success(nil) : result)
+                next(putsBack(result, of: request, triedOnce: triesOnce) ? .success(nil) : result)
             }
             if loop.eventLoop.inEventLoop { end() } else { loop.eventLoop.execute(end) }
         }
     }
 
-    /// Puts back the elements that were popped for a client that has left; Redis would have ended its wait before the push.
-    private func putsBack(_ result: Result<OwnedReply?, ServiceError>, of request: BlockingRequest) -> Bool {
-        guard case .success(let reply?) = result, let elements = UndeliveredElements(reply, of: request) else {
-            return false
-        }
+    /// Whether the client has closed its side; a busy event loop may get the leader's answer before it reads that end.
+    private var hasClosedInput: Bool { session.reader.inputHasEnded || session.transport?.hasEndArrived == true }
+
+    /// Puts popped elements back if the client has left; Redis would have ended its wait before the push.
+    private func putsBack(
+        _ result: Result<OwnedReply?, ServiceError>,
+        of request: BlockingRequest,
+        triedOnce: Bool
+    ) -> Bool {
+        guard case .success(let reply?) = result,
+            session.isClosed || session.isAborted || (!triedOnce && hasClosedInput),
+            let elements = UndeliveredElements(reply, of: request)
+        else { return false }
         service.putBack(elements)
         state.errorLine = Self.inputEndedLine
         return true

@@ -321,15 +321,24 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
 
     /// Closes without running or answering anything more.
     func abort() {
-        halt()
-        closeSoon()
-    }
-
-    /// Like `abort`, but leaves the closing to the caller, which can thus see the outcomes of the running commands.
-    func halt() {
         eventLoop.assertInEventLoop()
         isClosing = true
         stopOutput()
+        closeSoon()
+    }
+
+    /// Stops a killed session; the caller closes it once it has seen the outcomes of the running commands.
+    ///
+    /// The output so far is still sent, because it may hold an element or a message whose sender has been answered.
+    func halt() {
+        eventLoop.assertInEventLoop()
+        if subscriber.isListening {
+            subscriber.subscribers.catchUp(self, batchesMax: .max)
+            pushes.releasePushes()
+        }
+        isClosing = true
+        stopOutput()
+        replies.writeOutputEarly()
     }
 
     /// Runs and answers nothing more, but delivers the output so far before it closes.

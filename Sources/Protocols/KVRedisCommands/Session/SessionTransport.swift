@@ -21,6 +21,9 @@ package protocol SessionTransport: AnyObject {
     /// An upper bound on the input that has reached this host, but not yet the session.
     var pendingInputBytes: Int { get }
 
+    /// Whether the client has closed its side, even if the session has yet to learn of it.
+    var hasEndArrived: Bool { get }
+
     /// Whether the session should pause, given that it holds `bytes` of output in addition to the backlog.
     func isCongested(adding bytes: Int) -> Bool
 
@@ -37,6 +40,7 @@ extension SessionTransport {
     package func finish(lingering: Bool) { close() }
     package func resumeReading() {}
     package var pendingInputBytes: Int { 0 }
+    package var hasEndArrived: Bool { false }
     package func isCongested(adding bytes: Int) -> Bool { false }
     package func countUnread(_ bytes: Int) {}
     package func recountUnread() {}

@@ -87,6 +87,7 @@ final class SecuredStream: ByteStream {
     var isWritable: Bool { carrier.isWritable }
     var deliveredBytes: Int { carrier.deliveredBytes }
     var pendingInputBytes: Int { carrier.pendingInputBytes + session.keptInputBytes }
+    var hasEndArrived: Bool { carrier.hasEndArrived }
     var failure: (any Error)? { tlsFailure ?? carrier.failure }
     /// The other side's certificate, which is verified once the owner has received a byte.
     var peerCertificate: NIOSSLCertificate? { session.peerCertificate }

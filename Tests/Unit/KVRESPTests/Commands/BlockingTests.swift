@@ -60,6 +60,14 @@ import Testing
         #expect(try harness.received().split(separator: "\r\n").joined(separator: " ") == replies)
     }
 
+    @Test func `an element returns to its list if the client's close is still unread`() throws {
+        let harness = try RESPHarness()
+        let producer = try WordClient(harness, "RPUSH q a")
+        try harness.channel.fakeStream().hasEndArrived = true
+        #expect(try harness.send(encode(line: "BLPOP q 0")).hasPrefix("-UNBLOCKED"))
+        #expect(try producer.ask("LRANGE q 0 -1") == "*1 a")
+    }
+
     @Test func `a wait that ends at that limit stops the later writes to its keys`() throws {
         let harness = try RESPHarness { $0.queuedBytesMax = 100 }
         harness.service.hold()

@@ -178,6 +178,13 @@ import Testing
         #expect(try harness.pipeline("CLIENT KILL MAXAGE 5 SKIPME no", on: young) == ":1")
     }
 
+    @Test func `a killed client still gets the message that was published before`() throws {
+        let harness = try RESPHarness()
+        let (victim, killer) = (try WordClient(harness, "SUBSCRIBE a"), try WordClient(harness))
+        #expect(try killer.ask("PUBLISH a 1; CLIENT KILL TYPE pubsub") == ":1 :1")
+        #expect(try victim.heard() == "*3 message a 1")
+    }
+
     @Test func `a killed client is not listed or killed again`() throws {
         let harness = try RESPHarness()
         let (victim, killer) = (try WordClient(harness), try WordClient(harness))
