@@ -199,7 +199,7 @@ import Testing
         harness.service.hold()
         try writer.ask("SET k v")
         #expect(try killer.ask(order) == "")
-        killer.channel.embeddedEventLoop.advanceTime(by: .seconds(3))
+        writer.channel.embeddedEventLoop.advanceTime(by: .seconds(3))
         #expect(try killer.heard().contains("may still take effect"))
         harness.service.release()
     }
