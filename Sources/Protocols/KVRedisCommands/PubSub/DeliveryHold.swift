@@ -31,6 +31,12 @@ struct DeliveryHold {
         return exchange(&freeBytes, with: 0)
     }
 
+    /// Frees the output so far, although its messages may not have been delivered.
+    mutating func lift(outputBytes: Int) {
+        (hasPublished, freeBytes) = (false, outputBytes)
+        if awaitedBytes != nil { awaitedBytes = outputBytes }
+    }
+
     mutating func noteDelivery() { freeBytes = awaitedBytes.take() ?? 0 }
 }
 

@@ -88,9 +88,12 @@ struct ReplyQueue: SessionPart {
     }
 
     /// Whether replies wait until other nodes have the client's messages.
-    var isOutputHeld: Bool { state.delivery.isActive && outputBytes > 0 }
+    private var isOutputHeld: Bool { state.delivery.isActive && outputBytes > 0 }
 
     func holdOutputForDelivery() { state.delivery.noteMessage() }
+
+    /// Lets the next flush send the output so far, even if it waits for the delivery of messages.
+    func liftHold() { if isOutputHeld { state.delivery.lift(outputBytes: outputBytes) } }
 
     /// Flushes the output without waiting for the end of the event loop's turn.
     ///

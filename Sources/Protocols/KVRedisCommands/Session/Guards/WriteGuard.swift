@@ -138,7 +138,9 @@ struct WriteGuard: SessionPart {
         judgeWaitingCommands()
         // The commands of an open transaction are judged at its EXEC.
         let (handled, head) = (session.transaction.isOpen ? nil : session.reader.handledBytes, session.replies.head)
-        if session.backlog.isWritable, !session.replies.isOutputHeld {
+        // The errors count as sent from now on, so they must not wait for the client's messages.
+        session.replies.liftHold()
+        if session.backlog.isWritable {
             var failed = exchange(&state.failed, with: FailedCommands())
             failed.noteSent(before: head, arrived: arrivedBytes)
             if let handled { failed.forget(knownAt: handled) }
