@@ -61,6 +61,11 @@ struct RefusedWriteTests {
         #expect(try harness.pipeline("DEL {t}k") == ":1")
     }
 
+    @Test func `a refusal behind PUBLISH stops no write that the client sends after reading it`() throws {
+        #expect(try harness.send("PUBLISH news 1\r\nSWAPDB 0 1\r\n").hasPrefix(":0\r\n-"))
+        #expect(try harness.pipeline("DEL {t}k") == ":1")
+    }
+
     @Test(arguments: ["SELECT 1\r\nDBSIZE", "DBSIZE\r\nSELECT 1", "SELECT 1\r\nSET a 1"])
     func `a write behind a refused transaction with SELECT does not run in the old database`(queued: String) throws {
         let replies = try send("MULTI\r\n\(queued)\r\nEXEC\r\nDEL {t}k", failingWith: .diskFull)
