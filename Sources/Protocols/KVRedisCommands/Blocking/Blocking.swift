@@ -78,30 +78,25 @@ struct Blocking: CommandHandlers {
         milliseconds: UInt64,
         _ write: @escaping ElementWriter
     ) {
-        wait(for: sources, milliseconds: milliseconds, hasTried: false) { endBlocking(sequence, $0, write) }
+        wait(for: sources, milliseconds: milliseconds, endsWithProbeError: false) { endBlocking(sequence, $0, write) }
     }
 
     /// Waits until one of the sources has an element; `next` runs on the event loop, and must call `endBlocking`.
-    ///
-    /// Set `hasTried` if the command has already looked for an element without waiting.
     func wait(
         for sources: [BlockingRequest.Source],
         milliseconds: UInt64,
-        hasTried: Bool,
-        endsWithProbeError: Bool = false,
+        endsWithProbeError: Bool,
         then next: @escaping @Sendable (Result<OwnedReply?, ServiceError>) -> Void
     ) {
         if session.reader.inputHasEnded { interrupt(Self.inputEndedLine) }
-        // As in Redis, a client that has closed its side still gets an element for which it need not wait.
-        let triesOnce = !hasTried && state.errorLine == Self.inputEndedLine
-        guard !state.isInterrupted || triesOnce else { return next(.success(nil)) }
+        guard !state.isInterrupted else { return next(.success(nil)) }
         var claim = state.claim ?? ClaimStamp(client: shared.settings.random(), sequence: 0)
         claim.sequence += ClaimStamp.attemptsMax
         state.claim = claim
         var request = BlockingRequest(
             claim: claim,
             sources: sources,
-            timeoutMilliseconds: triesOnce ? 1 : milliseconds == 0 ? nil : milliseconds
+            timeoutMilliseconds: milliseconds == 0 ? nil : milliseconds
         )
         (request.endsWithProbeError, request.writers) = (endsWithProbeError, session.tracking.tracker?.writers)
         let keyHashes = sources.map(\.key.hashValue)
@@ -109,7 +104,7 @@ struct Blocking: CommandHandlers {
         service.block(request) { [request] result in
             let end: @Sendable () -> Void = {
                 noteBlocked(false, keyHashes: keyHashes, isGroupRead: endsWithProbeError)
-                next(putsBack(result, of: request, triedOnce: triesOnce) ? .success(nil) : result)
+                next(putsBack(result, of: request) ? .success(nil) : result)
             }
             if loop.eventLoop.inEventLoop { end() } else { loop.eventLoop.execute(end) }
         }
@@ -119,13 +114,8 @@ struct Blocking: CommandHandlers {
     private var hasClosedInput: Bool { session.reader.inputHasEnded || session.transport?.hasEndArrived == true }
 
     /// Puts popped elements back if the client has left; Redis would have ended its wait before the push.
-    private func putsBack(
-        _ result: Result<OwnedReply?, ServiceError>,
-        of request: BlockingRequest,
-        triedOnce: Bool
-    ) -> Bool {
-        guard case .success(let reply?) = result,
-            session.isClosed || session.isAborted || (!triedOnce && hasClosedInput),
+    private func putsBack(_ result: Result<OwnedReply?, ServiceError>, of request: BlockingRequest) -> Bool {
+        guard case .success(let reply?) = result, session.isClosed || session.isAborted || hasClosedInput,
             let elements = UndeliveredElements(reply, of: request)
         else { return false }
         service.putBack(elements)

@@ -140,12 +140,8 @@ struct StreamReads: CommandHandlers {
             session.blocking.addRequest(read.command, read.options + [key, id], to: &batch, spans: read.mayBeLong)
             return BlockingRequest.Source(key: key, batch)
         }
-        session.blocking.wait(
-            for: sources,
-            milliseconds: read.milliseconds,
-            hasTried: true,
-            endsWithProbeError: read.group != nil
-        ) { result in
+        session.blocking.wait(for: sources, milliseconds: read.milliseconds, endsWithProbeError: read.group != nil) {
+            result in
             // Continue in a later task, because the wait may end while an entry is being applied.
             switch result {
             case .failure(let error) where error.code == .tooLarge && !session.isClosed:

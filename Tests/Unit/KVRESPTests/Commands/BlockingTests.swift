@@ -47,17 +47,14 @@ import Testing
         #expect(try harness.received().hasPrefix("+OK\r\n-UNBLOCKED too many commands"))
     }
 
-    @Test(arguments: [
-        ("RPUSH q a", ":1 *2 $1 q $1 a +OK"),
-        ("DEL q", ":0 -UNBLOCKED the client has closed its side of the connection"),
-    ])
-    func `a client that has closed its side gets only an element that is there`(first: String, replies: String) throws {
+    @Test func `a client that has closed its side pops nothing`() throws {
         let harness = try RESPHarness()
         harness.service.hold()
-        _ = try harness.send([first, "BLPOP q 0", "SET k v"].flatMap { encode(line: $0) })
+        _ = try harness.send(["RPUSH q a", "BLPOP q 0"].flatMap { encode(line: $0) })
         try harness.channel.fakeStream().endInput()
         harness.service.release()
-        #expect(try harness.received().split(separator: "\r\n").joined(separator: " ") == replies)
+        #expect(try harness.received().hasPrefix(":1\r\n-UNBLOCKED"))
+        #expect(try WordClient(harness).ask("LRANGE q 0 -1") == "*1 a")
     }
 
     @Test func `an element returns to its list if the client's close is still unread`() throws {

@@ -127,9 +127,9 @@ struct UnreadRepliesTests {
         #expect(replies == ":0 :1 $1 2 :10000")
     }
 
-    @Test func `a command that would block ends the writes of a client that has left`() throws {
+    @Test func `a blocking command ends the writes of a client that has left`() throws {
         let (harness, stream) = try stalled()
-        _ = try harness.pipeline("RPUSH jobs a", "BLMOVE none taken LEFT LEFT 0", "DEL jobs")
+        _ = try harness.pipeline("RPUSH jobs a", "BLMOVE jobs taken LEFT LEFT 0", "DEL jobs")
         stream.close()
         _ = try harness.received()
         #expect(harness.server.connectionCount == 0)
