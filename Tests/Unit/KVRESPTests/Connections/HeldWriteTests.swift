@@ -161,6 +161,28 @@ struct HeldWriteTests {
         #expect(session.isClosing && isKept)
     }
 
+    @Test func `a client with stopped writes stays connected while the node waits for it to read`() throws {
+        let session = try harness.channel.connection().session
+        try harness.channel.fakeStream().pendingInputBytes = 7
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        for number in 0..<6 {
+            try #require(try harness.send("SET {k}\(number) v\r\n").contains("the write was not run"))
+            harness.setWritable(false)
+            harness.channel.embeddedEventLoop.advanceTime(by: .milliseconds(300))
+            harness.setWritable(true)
+        }
+        #expect(!session.isClosing && isKept)
+    }
+
+    @Test func `a client stays connected however long the node needs for stopped writes that have all arrived`() {
+        var stopped = StoppedSlots()
+        stopped.add(.all, WriteGuard.limit, arrived: 100)
+        let times = (0..<3).map { stopped.countProlongation(until: .uptimeNanoseconds($0 * 1_000_000_000)) }
+        #expect(times == [.zero, .zero, .zero])
+        stopped.add(.all, WriteGuard.limit, arrived: 200)
+        #expect(stopped.countProlongation(until: .uptimeNanoseconds(3_000_000_000)) == .seconds(3))
+    }
+
     @Test func `stopped scripts without keys repeat each other only if all their arguments are equal`() throws {
         try harness.channel.fakeStream().pendingInputBytes = 7
         _ = try send("GET k\r\n", failingWith: .tooLarge)

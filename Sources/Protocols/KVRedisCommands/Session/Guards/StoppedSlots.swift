@@ -15,8 +15,9 @@ struct StoppedSlots {
     /// The highest of all ends.
     private(set) var end = 0
     private var error: ServiceError?
-    /// Since when writes have been stopped by other stopped writes alone.
-    var prolongedSince: NIODeadline?
+    private var prolongation = TimeAmount.zero
+    /// The time and the `end` up to which `prolongation` is counted; nil while it is paused.
+    private var counted: (time: NIODeadline, end: Int)?
 
     var isEmpty: Bool { end == 0 }
 
@@ -31,6 +32,17 @@ struct StoppedSlots {
         if write.extent == .all { endOfAll = arrived }
         (end, self.error) = (max(end, arrived), error)
     }
+
+    /// Returns how long new input has prolonged the refusals; a pipeline that has fully arrived adds nothing.
+    mutating func countProlongation(until now: NIODeadline) -> TimeAmount {
+        guard end != counted?.end else { return prolongation }
+        prolongation += now - (counted?.time ?? now)
+        counted = (now, end)
+        return prolongation
+    }
+
+    /// Leaves out the time until the next `countProlongation`.
+    mutating func pauseProlongation() { counted = nil }
 
     /// The error for a write that begins at `offset` of the input, if it must not run.
     func stop(_ write: CommandReach, at offset: Int) -> ServiceError? {

@@ -219,9 +219,10 @@ struct WriteGuard: SessionPart {
     /// If the node never catches up with a client, the refusals would never end, so it closes the connection instead.
     private func stop(behindStoppedWrite write: CommandReach) -> (error: ServiceError, isBehindRead: Bool)? {
         guard let error = state.stopped.stop(write, at: state.offset) else { return nil }
-        let (now, since) = (loop.eventLoop.now, state.stopped.prolongedSince)
-        if since == nil { state.stopped.prolongedSince = now }
-        if now - (since ?? now) > Self.prolongationMax {
+        let now = loop.eventLoop.now
+        if session.backlog.isSocketFull {
+            noteWaitForClient()
+        } else if state.stopped.countProlongation(until: now) > Self.prolongationMax {
             shared.logger.warning(
                 "client disconnected: it kept sending writes to the keys of a refused write",
                 metadata: .keys([.client: "\(info.id)", .address: info.remoteAddress])
@@ -230,6 +231,9 @@ struct WriteGuard: SessionPart {
         }
         return (error, false)
     }
+
+    /// Notes that the node has waited for the client to read, which is no failure to catch up with it.
+    func noteWaitForClient() { state.stopped.pauseProlongation() }
 
     /// A hash of a write's command names and keys; without `namesKeys`, any argument may be a key.
     private func fingerprint(_ index: Int, _ arguments: Arguments, namesKeys: Bool) -> Int {
