@@ -2,7 +2,9 @@ import Foundation
 import KVBase
 import KVNode
 import KVRequests
+import KVService
 import KVSimulation
+import Synchronization
 import Testing
 
 @testable import KVClusterSimulation
@@ -64,6 +66,32 @@ struct FullDiskTests {
             #expect(plain.founders.compactMap(plain.refusal) == [])
             #expect(plain.runningNodes.flatMap { $0.stops.map(\.reason) } == [])
         }
+    }
+
+    @Test func `an element that its client never got returns to the queue once the disk has room`() throws {
+        let plain = try ScriptedCluster.plain(seed: 14) { ($0.nodes, $0.diskBytes) = (1, 3 << 20) }
+        try plain.requireReady()
+        let (id, queue) = (plain.founders[0], JobQueue("{q}"))
+        let popped = Mutex<OwnedReply?>(nil)
+        func pop(as client: UInt64) throws -> BlockingRequest {
+            let claim = ClaimStamp(client: client, sequence: 0)
+            let request = BlockingRequest(claim: claim, sources: [queue.source()], timeoutMilliseconds: 100)
+            try plain.node(id).block(request) { result in popped.withLock { $0 = try? result.get() } }
+            try plain.run(for: .seconds(1))
+            return request
+        }
+        _ = try plain.submit(queue.push([1, 2]), at: id)[0].get()
+        _ = try FillingClient(plain).fill(prefix: "key-")
+        let request = try pop(as: 1)
+        let reply = popped.withLock { $0 }
+        let elements = reply.flatMap { UndeliveredElements($0, of: request) }
+        try plain.node(id).putBack(try #require(elements))
+        try plain.run(for: .seconds(5))
+
+        plain.disk(id).faults.capacityBytes = nil
+        try plain.run(for: .seconds(30))
+        _ = try pop(as: 2)
+        #expect(popped.withLock { $0?.elements } == [1])
     }
 }
 
