@@ -57,6 +57,17 @@ import Testing
         #expect(try WordClient(harness).ask("LRANGE q 0 -1") == "*1 a")
     }
 
+    @Test func `a client that has closed its side takes no entry of a consumer group`() throws {
+        let (harness, read) = (try RESPHarness(), "XREADGROUP GROUP g c BLOCK 0 NOACK STREAMS s >")
+        _ = try harness.pipeline("XADD s 1-1 f v")
+        harness.service.hold()
+        _ = try harness.send(["XGROUP CREATE s g 0", read].flatMap { encode(line: $0) })
+        try harness.channel.fakeStream().endInput()
+        harness.service.release()
+        #expect(try harness.received().hasPrefix("+OK\r\n-UNBLOCKED"))
+        #expect(try WordClient(harness).ask(read).contains("1-1"))
+    }
+
     @Test func `an element returns to its list if the client's close is still unread`() throws {
         let harness = try RESPHarness()
         let producer = try WordClient(harness, "RPUSH q a")
