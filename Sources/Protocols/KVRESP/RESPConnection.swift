@@ -77,7 +77,6 @@ final class RESPConnection: ByteStreamOwner, SessionTransport {
     func resumeReading() { stream.setReading(true) }
 
     func streamQueueChanged() {
-        session.backlogWillChange()
         countQueued()
         if isLingering { limitLingering() }
         guard session.backlog.isWritable != stream.isWritable else { return }

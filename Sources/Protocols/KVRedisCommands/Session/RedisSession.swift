@@ -224,11 +224,6 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     /// Shows the current backlog in CLIENT LIST, and charges it to `maxmemory-clients`.
     package func reportBacklog() { statistics.noteLoad() }
 
-    /// The transport calls this before it changes the `backlog`.
-    package func backlogWillChange() {
-        if writeGuard.isActive, backlog.isSocketFull { writeGuard.noteWaitForClient() }
-    }
-
     /// Continues the work that waited for the transport to become writable.
     package func resumeOutput() {
         eventLoop.assertInEventLoop()

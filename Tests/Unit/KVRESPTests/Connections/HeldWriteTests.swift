@@ -156,31 +156,37 @@ struct HeldWriteTests {
         _ = try send("GET k\r\n", failingWith: .tooLarge)
         for number in 0..<4 {
             try #require(try harness.send("SET {k}\(number) v\r\n").contains("the write was not run"))
-            harness.channel.embeddedEventLoop.advanceTime(by: .milliseconds(300))
+            #expect(session.isClosing == (number == 3))
+            harness.channel.embeddedEventLoop.advanceTime(by: .seconds(6))
         }
-        #expect(session.isClosing && isKept)
+        #expect(isKept)
     }
 
-    @Test func `a client with stopped writes stays connected while the node waits for it to read`() throws {
-        let session = try harness.channel.connection().session
-        try harness.channel.fakeStream().pendingInputBytes = 7
-        _ = try send("GET k\r\n", failingWith: .tooLarge)
-        for number in 0..<6 {
-            try #require(try harness.send("SET {k}\(number) v\r\n").contains("the write was not run"))
-            harness.setWritable(false)
-            harness.channel.embeddedEventLoop.advanceTime(by: .milliseconds(300))
-            harness.setWritable(true)
-        }
-        #expect(!session.isClosing && isKept)
-    }
-
-    @Test func `a client stays connected however long the node needs for stopped writes that have all arrived`() {
+    @Test func `stopped writes that have all arrived may take any time`() {
         var stopped = StoppedSlots()
-        stopped.add(.all, WriteGuard.limit, arrived: 100)
-        let times = (0..<3).map { stopped.countProlongation(until: .uptimeNanoseconds($0 * 1_000_000_000)) }
-        #expect(times == [.zero, .zero, .zero])
-        stopped.add(.all, WriteGuard.limit, arrived: 200)
-        #expect(stopped.countProlongation(until: .uptimeNanoseconds(3_000_000_000)) == .seconds(3))
+        stopped.add(.all, fingerprint: nil, WriteGuard.limit, arrived: 100)
+        let times = [0, 20].map { stopped.noteProlongation(at: NIODeadline.uptimeNanoseconds(0) + .seconds($0)) }
+        #expect(times == [TimeAmount.zero, .zero])
+        stopped.add(.all, fingerprint: nil, WriteGuard.limit, arrived: 200)
+        #expect(stopped.noteProlongation(at: NIODeadline.uptimeNanoseconds(0) + .seconds(30)) == .seconds(30))
+    }
+
+    @Test func `a removal does not run behind a stopped write, however often the pair repeats`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 13
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        for _ in 0..<5 {
+            #expect(try harness.send("COPY k {k}b\r\n").contains("the write was not run"))
+            #expect(try harness.send("DEL k\r\n").contains("the write was not run"))
+        }
+        #expect(isKept)
+    }
+
+    @Test func `a repeated write that is stopped still stops other commands`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 13
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        for line in ["COPY k {k}b", "COPY k {k}b", "DEL k"] {
+            #expect(try harness.send(line + "\r\n").contains("the write was not run"))
+        }
     }
 
     @Test func `stopped scripts without keys repeat each other only if all their arguments are equal`() throws {

@@ -5,49 +5,57 @@ import NIOCore
 /// The slots of a connection's stopped writes, each with the end of the input that had arrived by then.
 ///
 /// In a long pipeline, the input that a failure covers may end between a COPY and the DEL that relies on it. A stopped
-/// write therefore covers input of its own.
+/// write therefore covers input of its own. A *fingerprint* stands for a write's command and keys.
 struct StoppedSlots {
-    private static let fingerprintsMax = 4_096
+    /// The input in which the writes to some slots are stopped.
+    private struct Cover {
+        private(set) var end = 0
+        /// The last stopped write, and the end for its repeats; on a hot key, they would stop each other for ever.
+        private var last: (fingerprint: Int?, end: Int) = (nil, 0)
 
-    private var fingerprints: Set<Int> = []
-    private var ends: [Slot: Int] = [:]
-    private var endOfAll = 0
+        mutating func add(_ fingerprint: Int?, arrived: Int) {
+            end = arrived
+            if !isRepeat(fingerprint) { last = (fingerprint, arrived) }
+        }
+
+        func stops(_ fingerprint: Int, at offset: Int) -> Bool { offset < (isRepeat(fingerprint) ? last.end : end) }
+
+        private func isRepeat(_ fingerprint: Int?) -> Bool { fingerprint != nil && fingerprint == last.fingerprint }
+    }
+
+    private var covers: [Slot: Cover] = [:]
+    /// The cover of the stopped writes that may use any slot, and that of all stopped writes.
+    private var ofUnlimited = Cover()
+    private var ofAny = Cover()
+    private var error: ServiceError?
+    /// When a stopped write first stopped another, and the `end` when that last happened.
+    private var prolonged: (since: NIODeadline, end: Int)?
+
     /// The highest of all ends.
     private(set) var end = 0
-    private var error: ServiceError?
-    private var prolongation = TimeAmount.zero
-    /// The time and the `end` up to which `prolongation` is counted; nil while it is paused.
-    private var counted: (time: NIODeadline, end: Int)?
 
     var isEmpty: Bool { end == 0 }
 
-    /// Notes a stopped write's fingerprint, and returns false if it is known to repeat an earlier one.
-    mutating func isNew(_ fingerprint: Int) -> Bool {
-        if fingerprints.count == Self.fingerprintsMax { fingerprints = [] }
-        return fingerprints.insert(fingerprint).inserted
-    }
-
-    mutating func add(_ write: CommandReach, _ error: ServiceError, arrived: Int) {
-        for slot in write.slots { ends[slot] = arrived }
-        if write.extent == .all { endOfAll = arrived }
+    /// A write without a `fingerprint` has no repeats.
+    mutating func add(_ write: CommandReach, fingerprint: Int?, _ error: ServiceError, arrived: Int) {
+        for slot in write.slots { covers[slot, default: Cover()].add(fingerprint, arrived: arrived) }
+        if write.extent == .all { ofUnlimited.add(fingerprint, arrived: arrived) }
         (end, self.error) = (max(end, arrived), error)
+        ofAny.add(fingerprint, arrived: end)
     }
-
-    /// Returns how long new input has prolonged the refusals; a pipeline that has fully arrived adds nothing.
-    mutating func countProlongation(until now: NIODeadline) -> TimeAmount {
-        guard end != counted?.end else { return prolongation }
-        prolongation += now - (counted?.time ?? now)
-        counted = (now, end)
-        return prolongation
-    }
-
-    /// Leaves out the time until the next `countProlongation`.
-    mutating func pauseProlongation() { counted = nil }
 
     /// The error for a write that begins at `offset` of the input, if it must not run.
-    func stop(_ write: CommandReach, at offset: Int) -> ServiceError? {
+    func stop(_ write: CommandReach, fingerprint: Int, at offset: Int) -> ServiceError? {
         let isCovered =
-            offset < (write.extent == .all ? end : endOfAll) || write.slots.contains { offset < ends[$0] ?? 0 }
+            (write.extent == .all ? ofAny : ofUnlimited).stops(fingerprint, at: offset)
+            || write.slots.contains { covers[$0]?.stops(fingerprint, at: offset) == true }
         return isCovered ? error : nil
+    }
+
+    /// Returns how long the refusals have lasted, or zero if they have covered no new input since the last call.
+    mutating func noteProlongation(at now: NIODeadline) -> TimeAmount {
+        let (since, lastEnd) = prolonged ?? (now, end)
+        prolonged = (since, end)
+        return end > lastEnd ? now - since : .zero
     }
 }

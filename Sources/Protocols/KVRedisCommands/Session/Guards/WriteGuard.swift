@@ -24,8 +24,8 @@ struct WriteGuard: SessionPart {
     /// The cause of a refusal by the session itself; a retry would meet it again.
     static let limit = ServiceError(.tooLarge, "")
 
-    /// How long stopped writes alone may stop further ones.
-    private static let prolongationMax = TimeAmount.milliseconds(500)
+    /// How long stopped writes alone may stop newly arriving ones; a long pipeline needs some seconds to arrive.
+    private static let prolongationMax = TimeAmount.seconds(10)
 
     let session: RedisSession
     private var state: State {
@@ -176,13 +176,12 @@ struct WriteGuard: SessionPart {
         guard entry.flags.contains(.write), entry.accepts(argumentCount: arguments.count),
             !session.transaction.isOpen || (entry.flags.contains(.transaction) && !session.transaction.onlyReads),
             entry.collectionCommand?.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) != true,
-            case let write = reach(index, arguments), !write.isEmpty,
-            let (error, isBehindRead) = state.failed.stop(write, numbered: .max) ?? stop(behindStoppedWrite: write)
+            case let write = reach(index, arguments), !write.isEmpty
         else { return false }
-        // The writes to a hot key would otherwise stop each other for as long as the connection is busy.
-        if state.stopped.isNew(fingerprint(index, arguments, namesKeys: write.extent != .all)) {
-            noteStopped(write, error)
-        }
+        let mark = fingerprint(index, arguments, namesKeys: write.extent != .all)
+        let cause = state.failed.stop(write, numbered: .max) ?? stop(behindStoppedWrite: write, fingerprint: mark)
+        guard let (error, isBehindRead) = cause else { return false }
+        noteStopped(write, fingerprint: mark, error)
         let line = count(error, isBehindRead: isBehindRead)
         session.dispatcher.rejectOrAbort(index, line)
         // KV.SESSION DO … EXEC also ends its transaction.
@@ -217,12 +216,13 @@ struct WriteGuard: SessionPart {
     }
 
     /// If the node never catches up with a client, the refusals would never end, so it closes the connection instead.
-    private func stop(behindStoppedWrite write: CommandReach) -> (error: ServiceError, isBehindRead: Bool)? {
-        guard let error = state.stopped.stop(write, at: state.offset) else { return nil }
+    private func stop(
+        behindStoppedWrite write: CommandReach,
+        fingerprint: Int
+    ) -> (error: ServiceError, isBehindRead: Bool)? {
+        guard let error = state.stopped.stop(write, fingerprint: fingerprint, at: state.offset) else { return nil }
         let now = loop.eventLoop.now
-        if session.backlog.isSocketFull {
-            noteWaitForClient()
-        } else if state.stopped.countProlongation(until: now) > Self.prolongationMax {
+        if state.stopped.noteProlongation(at: now) > Self.prolongationMax {
             shared.logger.warning(
                 "client disconnected: it kept sending writes to the keys of a refused write",
                 metadata: .keys([.client: "\(info.id)", .address: info.remoteAddress])
@@ -231,9 +231,6 @@ struct WriteGuard: SessionPart {
         }
         return (error, false)
     }
-
-    /// Notes that the node has waited for the client to read, which is no failure to catch up with it.
-    func noteWaitForClient() { state.stopped.pauseProlongation() }
 
     /// A hash of a write's command names and keys; without `namesKeys`, any argument may be a key.
     private func fingerprint(_ index: Int, _ arguments: Arguments, namesKeys: Bool) -> Int {
@@ -254,9 +251,9 @@ struct WriteGuard: SessionPart {
         return hasher.finalize()
     }
 
-    private func noteStopped(_ write: CommandReach, _ error: ServiceError) {
+    private func noteStopped(_ write: CommandReach, fingerprint: Int? = nil, _ error: ServiceError) {
         let arrived = arrivedBytes
-        state.stopped.add(write, error, arrived: arrived)
+        state.stopped.add(write, fingerprint: fingerprint, error, arrived: arrived)
         state.isActive = true
     }
 
