@@ -185,7 +185,11 @@ struct Blocking: CommandHandlers {
     }
 
     /// Like `interrupt`, at a limit of kv; the later writes to the command's keys do not run.
-    func interrupt(atLimit errorLine: String) { if interrupt(errorLine) { state.isAtLimit = true } }
+    func interrupt(atLimit errorLine: String) {
+        // The wait may end before `interrupt` returns.
+        if isBlocked { state.isAtLimit = true }
+        interrupt(errorLine)
+    }
 
     /// Interrupts the blocked command of a closing session, which gets a reply only if it has already popped an element.
     func interruptSilently() {
