@@ -181,6 +181,14 @@ struct HeldWriteTests {
         #expect(isKept)
     }
 
+    @Test func `two scripts on the same keys do not repeat each other`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 7
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        for script in ["return", "return(1)", "return", "return(1)"] {
+            #expect(try harness.send("EVAL \(script) 1 k\r\n").contains("the write was not run"))
+        }
+    }
+
     @Test func `a repeated write that is stopped still stops other commands`() throws {
         try harness.channel.fakeStream().pendingInputBytes = 13
         _ = try send("GET k\r\n", failingWith: .tooLarge)

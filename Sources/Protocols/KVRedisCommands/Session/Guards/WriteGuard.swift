@@ -241,7 +241,8 @@ struct WriteGuard: SessionPart {
                 return
             }
             let keys = namesKeys ? (try? command.keyIndices(in: words)) ?? [] : Array(1..<words.count)
-            for key in keys {
+            // Two scripts on the same keys are different writes.
+            for key in (command.flags.contains(.script) && words.count > 1 ? [1] : []) + keys {
                 hasher.combine(words[key].count)
                 hasher.combine(bytes: words[key])
             }
