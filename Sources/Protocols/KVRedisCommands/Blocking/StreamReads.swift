@@ -104,8 +104,10 @@ struct StreamReads: CommandHandlers {
     }
 
     private func attempt(_ first: StreamRead, then later: StreamRead, _ sequence: UInt64) {
-        // A group's read takes its entries, so a client that may have left goes to the wait, which ends at once.
-        guard first.group == nil || !session.reader.inputHasEnded else { return wait(for: later, sequence) }
+        // A group's read takes new entries, so a client that may have left goes to the wait, which ends at once.
+        if session.reader.inputHasEnded, first.group != nil, first.ids.allSatisfy({ $0.elementsEqual(">".utf8) }) {
+            return wait(for: later, sequence)
+        }
         session.pipeline.gather(request(for: first), from: service) { result in
             guard (try? result.get())?[0].isEmptyHanded == true else {
                 return answer(first, with: result.map { $0[0] }, sequence)
