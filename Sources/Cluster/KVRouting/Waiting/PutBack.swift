@@ -35,8 +35,10 @@ extension Waits {
                     )
                 }
                 let pause = isDiskFull ? Self.fullDiskRetryNanoseconds : LeaderSession.retryNanoseconds
+                // The disk may stay full for longer than the token is kept, but a duplicate is better than a loss.
+                let since = isDiskFull ? nil : error.code == .unknownOutcome ? began : uncertainSince
                 _ = core.home.schedule(afterNanoseconds: pause) { [self] in
-                    submit(elements, uncertainSince: error.code == .unknownOutcome ? began : uncertainSince)
+                    submit(elements, uncertainSince: since)
                 }
             }
         }
