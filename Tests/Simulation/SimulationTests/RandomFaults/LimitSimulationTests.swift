@@ -27,6 +27,14 @@ struct LimitSimulationTests {
         #expect(try Seeds.run([520_358], Self.options).ok > 0)
     }
 
+    @Test(.thorough) func `a slow reader stays connected behind a refused write`() throws {
+        #expect(try Seeds.run([7_502_091], Self.options).ok > 0)
+    }
+
+    @Test(.thorough) func `a wait that ends at once at its limit stops the later writes to its keys`() throws {
+        #expect(try Seeds.run([7_700_654], Self.options).ok > 0)
+    }
+
     @Test func `a batch that has met no limit names them all`() {
         #expect(Set(SimulationTotals().missingOfLimits).isSuperset(of: Limit.allCases.map { "limit \($0)" }))
     }
