@@ -171,7 +171,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
         !isClosing && (!reader.isPaused || (blocking.isBlocked && readAhead.isEmpty) || readAhead.wantsInput)
     }
 
-    private func readAheadIfWanted() { if !isClosing, readAhead.wantsInput { transport?.resumeReading() } }
+    private func readAheadIfWanted() { if wantsInput { transport?.resumeReading() } }
 
     /// Runs all complete commands, and copies the rest of the input.
     ///

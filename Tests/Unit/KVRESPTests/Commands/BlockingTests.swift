@@ -47,6 +47,19 @@ import Testing
         #expect(try harness.received().hasPrefix("+OK\r\n-UNBLOCKED too many commands"))
     }
 
+    @Test func `a client is read again once it blocks behind an earlier command, so that its close is noticed`() throws
+    {
+        let harness = try RESPHarness()
+        let stream = try harness.channel.fakeStream()
+        harness.service.hold()
+        _ = try harness.send(["SET a 1", "XREAD BLOCK 0 STREAMS s $", "PING"].flatMap { encode(line: $0) })
+        #expect(!stream.isReading)
+        harness.service.release(keepHolding: true)
+        #expect(try harness.received() == "+OK\r\n")
+        #expect(stream.isReading)
+        harness.service.release()
+    }
+
     @Test func `a client that has closed its side pops nothing`() throws {
         let harness = try RESPHarness()
         harness.service.hold()
