@@ -189,6 +189,14 @@ struct HeldWriteTests {
         }
     }
 
+    @Test func `no removal of a batch runs behind stopped writes`() throws {
+        try harness.channel.fakeStream().pendingInputBytes = 7
+        _ = try send("GET k\r\n", failingWith: .tooLarge)
+        for line in ["COPY k {k}b", "DEL k", "DEL k", "DEL k"] {
+            #expect(try harness.send(line + "\r\n").contains("the write was not run"))
+        }
+    }
+
     @Test func `a repeated write that is stopped still stops other commands`() throws {
         try harness.channel.fakeStream().pendingInputBytes = 13
         _ = try send("GET k\r\n", failingWith: .tooLarge)

@@ -10,17 +10,21 @@ struct StoppedSlots {
     /// The input in which the writes to some slots are stopped.
     private struct Cover {
         private(set) var end = 0
-        /// The last stopped write, and the end for its repeats; on a hot key, they would stop each other for ever.
-        private var last: (fingerprint: Int?, end: Int) = (nil, 0)
+        /// The end for the repeats of the only stopped write; on a hot key, they would stop each other for ever.
+        private var endOfRepeats = 0
+        private var first: Int?
+        private var isMixed = false
 
         mutating func add(_ fingerprint: Int?, arrived: Int) {
             end = arrived
-            if !isRepeat(fingerprint) { last = (fingerprint, arrived) }
+            guard !isRepeat(fingerprint) else { return }
+            endOfRepeats = arrived
+            if first == nil { first = fingerprint } else if fingerprint != nil { isMixed = true }
         }
 
-        func stops(_ fingerprint: Int, at offset: Int) -> Bool { offset < (isRepeat(fingerprint) ? last.end : end) }
+        func stops(_ fingerprint: Int, at offset: Int) -> Bool { offset < (isRepeat(fingerprint) ? endOfRepeats : end) }
 
-        private func isRepeat(_ fingerprint: Int?) -> Bool { fingerprint != nil && fingerprint == last.fingerprint }
+        private func isRepeat(_ fingerprint: Int?) -> Bool { !isMixed && first != nil && fingerprint == first }
     }
 
     private var covers: [Slot: Cover] = [:]
