@@ -164,61 +164,24 @@ struct HeldWriteTests {
 
     @Test func `stopped writes that have all arrived may take any time`() {
         var stopped = StoppedSlots()
-        stopped.add(.all, fingerprint: nil, WriteGuard.limit, arrived: 100)
+        stopped.add(.all, WriteGuard.limit, arrived: 100)
         let times = [0, 20].map { stopped.noteProlongation(at: NIODeadline.uptimeNanoseconds(0) + .seconds($0)) }
         #expect(times == [TimeAmount.zero, .zero])
-        stopped.add(.all, fingerprint: nil, WriteGuard.limit, arrived: 200)
+        stopped.add(.all, WriteGuard.limit, arrived: 200)
         #expect(stopped.noteProlongation(at: NIODeadline.uptimeNanoseconds(0) + .seconds(30)) == .seconds(30))
     }
 
-    @Test func `a removal does not run behind a stopped write, however often the pair repeats`() throws {
-        try harness.channel.fakeStream().pendingInputBytes = 13
-        _ = try send("GET k\r\n", failingWith: .tooLarge)
-        for _ in 0..<5 {
-            #expect(try harness.send("COPY k {k}b\r\n").contains("the write was not run"))
-            #expect(try harness.send("DEL k\r\n").contains("the write was not run"))
-        }
-        #expect(isKept)
-    }
-
-    @Test func `two scripts on the same keys do not repeat each other`() throws {
+    @Test(arguments: [
+        ["COPY k {k}b", "DEL k", "COPY k {k}b", "DEL k"], ["COPY k {k}b", "DEL k", "DEL k", "DEL k"],
+        ["DEL k", "DEL k", "DEL k"], ["EVAL return 0", "EVAL return 0", "DEL other"],
+    ])
+    func `stopped writes stop each other until the node has caught up`(lines: [String]) throws {
         try harness.channel.fakeStream().pendingInputBytes = 7
         _ = try send("GET k\r\n", failingWith: .tooLarge)
-        for script in ["return", "return(1)", "return", "return(1)"] {
-            #expect(try harness.send("EVAL \(script) 1 k\r\n").contains("the write was not run"))
-        }
-    }
-
-    @Test func `no removal of a batch runs behind stopped writes`() throws {
-        try harness.channel.fakeStream().pendingInputBytes = 7
-        _ = try send("GET k\r\n", failingWith: .tooLarge)
-        for line in ["COPY k {k}b", "DEL k", "DEL k", "DEL k"] {
-            #expect(try harness.send(line + "\r\n").contains("the write was not run"))
-        }
-    }
-
-    @Test func `a repeated write that is stopped still stops other commands`() throws {
-        try harness.channel.fakeStream().pendingInputBytes = 13
-        _ = try send("GET k\r\n", failingWith: .tooLarge)
-        for line in ["COPY k {k}b", "COPY k {k}b", "DEL k"] {
-            #expect(try harness.send(line + "\r\n").contains("the write was not run"))
-        }
-    }
-
-    @Test func `stopped scripts without keys repeat each other only if all their arguments are equal`() throws {
-        try harness.channel.fakeStream().pendingInputBytes = 7
-        _ = try send("GET k\r\n", failingWith: .tooLarge)
-        for words in ["1 2345", "12 345", "123 45", "1234 5"] {
-            #expect(try harness.send("EVAL return 0 \(words)\r\n").contains("the write was not run"))
-        }
-        #expect(try harness.send("DEL 1234\r\n").contains("the write was not run"))
-    }
-
-    @Test func `the refusals of a repeated write end although a busy client's socket is never empty`() throws {
-        try harness.channel.fakeStream().pendingInputBytes = 7
-        _ = try send("GET k\r\n", failingWith: .tooLarge)
-        let replies = try (1...3).map { _ in try harness.send("DEL k\r\n") }
-        #expect(replies.map { $0.contains("the write was not run") } == [true, true, false])
+        for line in lines { #expect(try harness.send(line + "\r\n").contains("the write was not run")) }
+        try harness.channel.fakeStream().pendingInputBytes = 0
+        #expect(try harness.send("DEL k\r\n").contains("the write was not run"))
+        #expect(try harness.send("DEL k\r\n") == ":1\r\n")
     }
 
     @Test func `an MGET over the limit keeps its values`() throws {

@@ -176,12 +176,10 @@ struct WriteGuard: SessionPart {
         guard entry.flags.contains(.write), entry.accepts(argumentCount: arguments.count),
             !session.transaction.isOpen || (entry.flags.contains(.transaction) && !session.transaction.onlyReads),
             entry.collectionCommand?.changesNothing(count: arguments.count - 1, { arguments[$0 + 1] }) != true,
-            case let write = reach(index, arguments), !write.isEmpty
+            case let write = reach(index, arguments), !write.isEmpty,
+            let (error, isBehindRead) = state.failed.stop(write, numbered: .max) ?? stop(behindStoppedWrite: write)
         else { return false }
-        let mark = fingerprint(index, arguments, namesKeys: write.extent != .all)
-        let cause = state.failed.stop(write, numbered: .max) ?? stop(behindStoppedWrite: write, fingerprint: mark)
-        guard let (error, isBehindRead) = cause else { return false }
-        noteStopped(write, fingerprint: mark, error)
+        noteStopped(write, error)
         let line = count(error, isBehindRead: isBehindRead)
         session.dispatcher.rejectOrAbort(index, line)
         // KV.SESSION DO … EXEC also ends its transaction.
@@ -216,11 +214,8 @@ struct WriteGuard: SessionPart {
     }
 
     /// If the node never catches up with a client, the refusals would never end, so it closes the connection instead.
-    private func stop(
-        behindStoppedWrite write: CommandReach,
-        fingerprint: Int
-    ) -> (error: ServiceError, isBehindRead: Bool)? {
-        guard let error = state.stopped.stop(write, fingerprint: fingerprint, at: state.offset) else { return nil }
+    private func stop(behindStoppedWrite write: CommandReach) -> (error: ServiceError, isBehindRead: Bool)? {
+        guard let error = state.stopped.stop(write, at: state.offset) else { return nil }
         let now = loop.eventLoop.now
         if state.stopped.noteProlongation(at: now) > Self.prolongationMax {
             shared.logger.warning(
@@ -232,29 +227,9 @@ struct WriteGuard: SessionPart {
         return (error, false)
     }
 
-    /// A hash of a write's command names and keys; without `namesKeys`, any argument may be a key.
-    private func fingerprint(_ index: Int, _ arguments: Arguments, namesKeys: Bool) -> Int {
-        var hasher = Hasher()
-        func add(_ index: Int, _ words: Arguments) {
-            hasher.combine(index)
-            guard case let command = shared.table.commands[index], command.accepts(argumentCount: words.count) else {
-                return
-            }
-            let keys = namesKeys ? (try? command.keyIndices(in: words)) ?? [] : Array(1..<words.count)
-            // Two scripts on the same keys are different writes.
-            for key in (command.flags.contains(.script) && words.count > 1 ? [1] : []) + keys {
-                hasher.combine(words[key].count)
-                hasher.combine(bytes: words[key])
-            }
-        }
-        if let (inner, words) = shared.table.unwrap(index, arguments) { add(inner, words) }
-        for queued in session.transaction.queue?.commands ?? [] { queued.withArguments { add(queued.index, $0) } }
-        return hasher.finalize()
-    }
-
-    private func noteStopped(_ write: CommandReach, fingerprint: Int? = nil, _ error: ServiceError) {
+    private func noteStopped(_ write: CommandReach, _ error: ServiceError) {
         let arrived = arrivedBytes
-        state.stopped.add(write, fingerprint: fingerprint, error, arrived: arrived)
+        state.stopped.add(write, error, arrived: arrived)
         state.isActive = true
     }
 
