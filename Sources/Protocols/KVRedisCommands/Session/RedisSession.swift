@@ -168,7 +168,9 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     /// Reading continues while the client is blocked. Otherwise unread commands could keep us from noticing a
     /// disconnect.
     package var wantsInput: Bool {
-        !isClosing && (!reader.isPaused || (blocking.isBlocked && readAhead.isEmpty) || readAhead.wantsInput)
+        guard !isClosing else { return false }
+        return !reader.isPaused || readAhead.wantsInput
+            || (blocking.isBlocked && (readAhead.isEmpty || !backlog.isSocketFull))
     }
 
     private func readAheadIfWanted() { if wantsInput { transport?.resumeReading() } }

@@ -52,6 +52,21 @@ struct UnreadRepliesTests {
         #expect(try harness.received() == "$-1\r\n" + String(repeating: "+OK\r\n", count: 60))
     }
 
+    @Test func `a blocked client is read up to its limit although some of its input was read ahead`() throws {
+        let harness = try RESPHarness { $0.queuedBytesMax = 8_000 }
+        let stream = try harness.channel.fakeStream()
+        harness.service.hold()
+        harness.setWritable(false)
+        _ = try harness.pipeline("SET a 1", "BLPOP list 0", "PING")
+        _ = try harness.send(filler)
+        harness.setWritable(true)
+        _ = try harness.received()
+        #expect(stream.isReading)
+        _ = try harness.send(filler)
+        harness.service.release()
+        #expect(try harness.received().hasPrefix("+OK\r\n-UNBLOCKED too many commands"))
+    }
+
     @Test func `a paused client is read only once its socket is full`() throws {
         let harness = try RESPHarness()
         harness.service.hold()

@@ -80,7 +80,7 @@ struct CommandReader: SessionPart {
 
     /// Takes the next bytes; the reader stays paused for as long as the `ReadAhead` has earlier ones.
     private func read(_ bytes: UnsafeRawBufferPointer) {
-        if state.isPaused, keepsAhead { return session.readAhead.append(bytes) }
+        if state.isPaused, keepsAhead { return keepAhead(bytes) }
         if state.input.readableBytes == 0, !state.isPaused, mayProcess() {
             state.borrowedBytes = bytes.count
             let (consumed, end) = runCommands(in: bytes)
@@ -96,6 +96,13 @@ struct CommandReader: SessionPart {
     }
 
     private var keepsAhead: Bool { session.backlog.isSocketFull || !session.readAhead.isEmpty }
+
+    /// The `ReadAhead` bounds the input only while the socket is full; a blocked client is read after that too.
+    @inline(never)
+    private func keepAhead(_ bytes: UnsafeRawBufferPointer) {
+        session.readAhead.append(bytes)
+        if session.blocking.isBlocked, !session.backlog.isSocketFull { boundInputWhileBlocked() }
+    }
 
     func noteEndOfInput() { state.inputHasEnded = true }
 
@@ -315,8 +322,10 @@ struct CommandReader: SessionPart {
 
     /// Unblocks a client that has sent too much input after its blocking command.
     private func boundInputWhileBlocked() {
-        let bytesMax = shared.settings.queuedBytesMax
-        guard !session.memory.countInput() || state.input.readableBytes > bytesMax else { return }
+        let (bytes, bytesMax) = (
+            state.input.readableBytes + session.readAhead.byteCount, shared.settings.queuedBytesMax
+        )
+        guard !session.memory.countInput() || bytes > bytesMax else { return }
         session.blocking.interrupt(
             atLimit: "UNBLOCKED too many commands wait behind this one; send at most \(bytesMax) bytes of them"
         )
