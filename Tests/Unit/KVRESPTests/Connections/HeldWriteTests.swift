@@ -173,7 +173,7 @@ struct HeldWriteTests {
 
     @Test(arguments: [
         ["COPY k {k}b", "DEL k", "COPY k {k}b", "DEL k"], ["COPY k {k}b", "DEL k", "DEL k", "DEL k"],
-        ["DEL k", "DEL k", "DEL k"], ["EVAL return 0", "EVAL return 0", "DEL other"],
+        ["DEL k", "DEL k", "DEL k"], ["EVAL return 0", "EVAL return 0", "DEL k"],
     ])
     func `stopped writes stop each other until the node has caught up`(lines: [String]) throws {
         try harness.channel.fakeStream().pendingInputBytes = 7
