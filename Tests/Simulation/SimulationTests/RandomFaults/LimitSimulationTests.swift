@@ -35,6 +35,10 @@ struct LimitSimulationTests {
         #expect(try Seeds.run([7_700_654], Self.options).ok > 0)
     }
 
+    @Test(.thorough) func `a forwarded write with a long reply stops no later write`() throws {
+        #expect(try Seeds.run([7_910_047], Self.options).ok > 0)
+    }
+
     @Test func `a batch that has met no limit names them all`() {
         #expect(Set(SimulationTotals().missingOfLimits).isSuperset(of: Limit.allCases.map { "limit \($0)" }))
     }

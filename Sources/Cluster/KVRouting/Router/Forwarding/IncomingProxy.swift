@@ -82,7 +82,10 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
 
     private func add(_ reply: borrowing Reply, tag: UInt64) {
         if !reservations.isEmpty { reservations[tag] = nil }
-        if reply.outcome == .failed, let error = reply.error { noteFailure(of: tag, error) }
+        // The announcement of a long reply only looks like a failure.
+        if reply.outcome == .failed, let error = reply.error, LongForwarding.announced(in: reply) == nil {
+            noteFailure(of: tag, error)
+        }
         if let handle = reply.handle { longForwarding?.lease(handle, to: from) }
         if !Limit.pushedReplyBytes.admits(reply.value?.count ?? 0, under: pushedBytesMax),
             let announcement = announce(reply, tag: tag)
