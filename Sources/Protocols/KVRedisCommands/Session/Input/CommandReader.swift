@@ -117,6 +117,7 @@ struct CommandReader: SessionPart {
         state.isPaused = false
         process()
         if !session.readAhead.isEmpty { catchUp() }
+        if state.isPaused, session.blocking.isBlocked, !session.backlog.isSocketFull { boundInputWhileBlocked() }
         if session.writeGuard.isActive { session.writeGuard.review() }
         session.pipeline.submitBatch()
         if !state.isPaused, !session.isClosing { session.transport?.resumeReading() }
@@ -318,13 +319,14 @@ struct CommandReader: SessionPart {
         discardInput()
         session.transaction.reset()
         session.memory.countInput()
+        // The client is no longer read, so a wait would outlast its close.
+        session.blocking.interruptSilently()
     }
 
     /// Unblocks a client that has sent too much input after its blocking command.
     private func boundInputWhileBlocked() {
-        let (bytes, bytesMax) = (
-            state.input.readableBytes + session.readAhead.byteCount, shared.settings.queuedBytesMax
-        )
+        let bytes = state.input.readableBytes + session.readAhead.byteCount
+        let bytesMax = shared.settings.queuedBytesMax
         guard !session.memory.countInput() || bytes > bytesMax else { return }
         session.blocking.interrupt(
             atLimit: "UNBLOCKED too many commands wait behind this one; send at most \(bytesMax) bytes of them"
