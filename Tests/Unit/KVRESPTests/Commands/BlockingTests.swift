@@ -47,6 +47,18 @@ import Testing
         #expect(try harness.received().hasPrefix("+OK\r\n-UNBLOCKED too many commands"))
     }
 
+    @Test func `every wait with too much behind it ends, so that the input stops growing`() throws {
+        let (harness, read) = (try RESPHarness { $0.queuedBytesMax = 100 }, "XREAD BLOCK 0 STREAMS s 0")
+        harness.service.hold()
+        _ = try harness.send([read, read, "PING"].flatMap { encode(line: $0) })
+        var replies = try harness.send(encode(line: "ECHO " + String(repeating: "x", count: 100)))
+        harness.service.release(keepHolding: true)
+        replies += try harness.received()
+        harness.service.release()
+        replies += try harness.received()
+        #expect(replies.split(separator: "\r\n").filter { $0.hasPrefix("-UNBLOCKED too many") }.count == 2)
+    }
+
     @Test func `a client is read again once it blocks behind an earlier command, so that its close is noticed`() throws
     {
         let harness = try RESPHarness()
