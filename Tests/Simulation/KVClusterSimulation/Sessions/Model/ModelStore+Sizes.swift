@@ -5,7 +5,15 @@ extension ModelStore {
     private static let overheadBytes = 64
 
     /// An upper bound on the data that the commands carry, read and write.
+    ///
+    /// A refusal does not tell which members SPOP took, and a script may store them again.
     func bytesUsed(by commands: [ModelCommand]) -> Int {
+        let bytes = bytesUsed(by: commands, popsLongest: false)
+        guard commands.contains(where: { $0.verb == .spop }) else { return bytes }
+        return max(bytes, bytesUsed(by: commands, popsLongest: true))
+    }
+
+    private func bytesUsed(by commands: [ModelCommand], popsLongest: Bool) -> Int {
         var (store, choices, total, last) = (self, Choices(), 0, RedisReply.null)
         for var command in commands {
             // A script skips a command whose previous reply is no text.
@@ -15,10 +23,16 @@ extension ModelStore {
             }
             command.arguments = command.arguments.map { $0 == ModelCommand.previousReply ? last.text ?? "" : $0 }
             let before = store.size(of: command.keys)
-            if !command.verb.isBlocking { last = store.run(command, seen: .null, &choices) }
+            let seen = popsLongest && command.verb == .spop ? store.longestMember(of: command.keys[0]) : .null
+            if !command.verb.isBlocking { last = store.run(command, seen: seen, &choices) }
             total += Self.size(of: command.arguments) + max(before, store.size(of: command.keys))
         }
         return store.isOverLimit ? .max : total
+    }
+
+    private func longestMember(of key: Int) -> RedisReply {
+        guard case .set(let members) = entries[key].value else { return .null }
+        return RedisReply(members.sorted().max { Self.size(of: [$0]) < Self.size(of: [$1]) })
     }
 
     private func size(of keys: [Int]) -> Int {
