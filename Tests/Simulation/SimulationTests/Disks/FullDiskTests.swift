@@ -88,7 +88,7 @@ struct FullDiskTests {
         try plain.node(id).putBack(try #require(elements))
         try plain.run(for: .seconds(5))
 
-        plain.disk(id).faults.capacityBytes = nil
+        plain.disk(of: id).faults.capacityBytes = nil
         try plain.run(for: .seconds(30))
         _ = try pop(as: 2)
         #expect(popped.withLock { $0?.elements } == [1])
