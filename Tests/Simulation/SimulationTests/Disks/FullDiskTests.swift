@@ -81,10 +81,12 @@ struct FullDiskTests {
             return request
         }
         _ = try plain.submit(queue.push([1, 2]), at: id)[0].get()
-        _ = try FillingClient(plain).fill(prefix: "key-")
+        let client = FillingClient(plain)
+        _ = try client.fill(prefix: "key-")
         let request = try pop(as: 1)
         let reply = popped.withLock { $0 }
         let elements = reply.flatMap { UndeliveredElements($0, of: request) }
+        #expect(try client.put("probe", [1]) == .diskFull)
         try plain.node(id).putBack(try #require(elements))
         try plain.run(for: .seconds(5))
 
