@@ -78,6 +78,14 @@ private let scores = """
         }
     }
 
+    @Test(arguments: ["start=1", "max=2", "limit=3", "type=list"])
+    func `a sparse read refuses the parameters that it would ignore`(parameter: String) async throws {
+        try await HTTPHarness.run { http async throws in
+            #expect(try await http.send(.get, "/v1/collections?key=a&sparse=true&cursor=0").status == 404)
+            #expect(try await http.send(.get, "/v1/collections?key=a&sparse=true&\(parameter)").status == 400)
+        }
+    }
+
     @Test(arguments: ["list", "set"])
     func `pages together have every element once`(type: String) async throws {
         try await HTTPHarness.run { http async throws in

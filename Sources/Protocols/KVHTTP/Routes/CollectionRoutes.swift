@@ -15,12 +15,13 @@ extension HTTPCall {
 
     /// `GET /v1/collections?key=`, for keys that cannot be part of a path.
     func readCollectionByQuery() async throws(HTTPFailure) -> Response {
-        try target.check(Self.readParameters.union(["consistency", "key", "sparse"]))
+        let isSparse = try target.flag("sparse")
+        try target.check((isSparse ? ["cursor"] : Self.readParameters).union(["consistency", "key", "sparse"]))
         let bytesMax = service.requestLimits.keyBytesMax
         guard let key = target.bytes("key"), service.requestLimits.allows(key: key) else {
             throw .badRequest("give 'key' with at most \(bytesMax) bytes, or use /v1/collections/{key}")
         }
-        return try await target.flag("sparse") ? readSparseString(key) : readCollection(key)
+        return try await isSparse ? readSparseString(key) : readCollection(key)
     }
 
     /// Answers a request for `/v1/collections/` followed by `rest`.
