@@ -1,4 +1,5 @@
 import HTTPTypes
+import Hummingbird
 import KVAccess
 import KVBase
 import KVFakeService
@@ -107,24 +108,89 @@ private struct Connection {
             }
             for (method, target, body) in Self.plain {
                 try connection.send(method, target, [("X-Request-Id", "7")], body: body)
-                var ours = try #require(try connection.answer())
-                var its = try await http.send(
-                    #require(HTTPRequest.Method(method.rawValue)),
-                    target,
-                    [.requestID: "7"],
-                    body: body
-                )
-                #expect(ours.headers[.date]?.hasSuffix(" GMT") == true)
-                #expect(ours.headers[.cacheControl] == "no-store")
-                ours.headers[.date] = nil
-                // On a real socket, Content-Length is also stripped from the general server's 204 response.
-                if its.status == 204 { its.headers[.contentLength] = nil }
-                #expect(ours.status == its.status)
-                #expect(ours.body == its.body)
-                #expect(Set(ours.headers) == Set(its.headers))
+                let ours = try #require(try connection.answer())
+                let verb = try #require(HTTPRequest.Method(method.rawValue))
+                Self.compare(ours, with: try await http.send(verb, target, [.requestID: "7"], body: body))
             }
             #expect(try connection.passed().isEmpty)
         }
+    }
+
+    private static func compare(_ fast: Answer, with normal: Answer, _ comment: Comment? = nil) {
+        var (fast, normal) = (fast, normal)
+        #expect(fast.headers[.date]?.hasSuffix(" GMT") == true, comment)
+        #expect(fast.headers[.cacheControl] == "no-store", comment)
+        fast.headers[.date] = nil
+        // On a real socket, Content-Length is also stripped from the general server's 204 response.
+        if normal.status == 204 { normal.headers[.contentLength] = nil }
+        #expect(fast.status == normal.status, comment)
+        #expect(fast.body == normal.body, comment)
+        #expect(Set(fast.headers) == Set(normal.headers), comment)
+    }
+
+    /// The values with which a header takes the fast path, and those with which it must not.
+    private static func samples(of header: RequestHeader?) -> (fast: [String], passed: [String]) {
+        switch header {
+        case nil: (["10.0.0.1"], [])
+        // These two samples repeat a header of the request, or announce a body that does not belong there.
+        case .host: ([], ["y"])
+        case .contentLength: ([], ["3"])
+        case .connection: (["Keep-Alive", "Upgrade, HTTP2-Settings"], ["close", "keep-alive, close"])
+        case .proxyConnection: (["Keep-Alive"], ["close", "upgrade"])
+        case .upgrade: (["h2c"], ["websocket"])
+        case .expect: ([], ["100-continue"])
+        case .contentRange: ([], ["bytes 0-1/2"])
+        case .transferEncoding: ([], ["chunked"])
+        case .authorization: (["Bearer t"], [])
+        case .cookie: (["kv-login-=secret; balancer=1"], [])
+        case .userAgent: (["curl/8.0", "Mozilla/5.0 (Windows NT) PowerShell/7"], [browserAgent])
+        case .origin: ([], ["https://a.example", "null"])
+        case .fetchSite: ([], ["cross-site", "same-origin"])
+        case .fetchDestination: ([], ["document"])
+        case .accessControlRequestMethod: ([], ["PUT"])
+        case .kvConsole: ([], ["1"])
+        case .requestID: (["8"], ["a b"])
+        case .accept: (["text/html", "application/json"], [])
+        case .ifMatch, .ifNoneMatch: ([], ["*", "\"1\""])
+        case .idempotencyKey, .kvSession, .kvSequence: ([], ["1"])
+        case .kvRedirect: ([], ["true", "x"])
+        case .lastEventID: (["x"], [])
+        }
+    }
+
+    @Test(arguments: [nil] + RequestHeader.allCases)
+    func `with each header, both paths answer alike or the request is passed on`(header: RequestHeader?) async throws {
+        let (name, samples) = (header?.rawValue ?? "x-forwarded-for", Self.samples(of: header))
+        try await HTTPHarness.run { http async throws in
+            let connection = try Connection(FakeService())
+            for (method, target, body) in Self.plain {
+                for value in samples.fast {
+                    var fields: HTTPFields = [.requestID: "7"]
+                    fields[.field(name)] = value
+                    try connection.send(method, target, fields.map { ($0.name.rawName, $0.value) }, body: body)
+                    let fast = try #require(try connection.answer())
+                    let verb = try #require(HTTPRequest.Method(method.rawValue))
+                    Self.compare(
+                        fast,
+                        with: try await http.send(verb, target, fields, body: body),
+                        "\(method) \(value)"
+                    )
+                }
+                for value in samples.passed {
+                    let fresh = try Connection(FakeService())
+                    try fresh.send(method, target, [(name, value)], body: body)
+                    #expect(try fresh.passed() == ["\(method) \(target)"], "\(value)")
+                }
+            }
+        }
+    }
+
+    @Test func `handlers see only the listed headers, with all their values`() {
+        let fields: HTTPFields = [.cookie: "a=1; b=2", .field("Traceparent"): "x", .ifMatch: "*", .range: "bytes=0-1"]
+        let head = HTTPRequest(method: .get, scheme: "http", authority: "x", path: "/", headerFields: fields)
+        let seen = Request(head: head, body: RequestBody(buffer: ByteBuffer())).withoutIgnoredHeaders
+        #expect(seen.headers == [.cookie: "a=1; b=2", .ifMatch: "*"])
+        #expect(seen.head.authority == "x")
     }
 
     @Test func `a collection is not served as a string, but can be deleted`() throws {

@@ -37,6 +37,20 @@ import Testing
         #expect(read(.DELETE, "/v1/kv/a", [("Content-Length", "0")])?.operation == .delete)
     }
 
+    @Test(arguments: [
+        "X-Forwarded-For", "Forwarded", "Via", "traceparent", "Range", "Content-Type", "Cookie", "ho\u{0}t",
+        "X-A-Name-That-Is-Longer-Than-Any-Listed-One",
+    ])
+    func `a header that cannot change the answer keeps a request plain`(name: String) {
+        #expect(read(.GET, "/v1/kv/a", [(name, "x"), (name, "y")]) != nil)
+    }
+
+    @Test(arguments: RequestHeader.allCases)
+    func `a listed header is found in upper and lower case`(header: RequestHeader) {
+        #expect(RequestHeader(name: header.rawValue) == header)
+        #expect(RequestHeader(name: header.rawValue.uppercased()) == header)
+    }
+
     @Test func `a browser's request takes the normal path, which checks its host`() {
         #expect(read(.GET, "/v1/kv/a", [("User-Agent", browserAgent)]) == nil)
     }
@@ -63,7 +77,7 @@ import Testing
             ("Connection", "close"), ("Upgrade", "websocket"), ("Content-Range", "bytes 0-1/2"),
             ("Connection", "keep-alive, x"), ("Content-Length", "101"), ("Content-Length", "x"),
             ("Content-Length", "-1"),
-            ("X-Request-Id", "a b"), ("Unheard-Of", "x"), ("ho\u{0}t", "x"), ("Host", "y"),
+            ("X-Request-Id", "a b"), ("Proxy-Connection", "close"), ("Host", "y"),
         ]
     )
     func `a header that may change the answer makes it none`(name: String, value: String) {

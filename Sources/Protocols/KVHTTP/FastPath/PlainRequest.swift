@@ -5,7 +5,7 @@ import NIOHTTP1
 
 /// A request that qualifies for the fast path: a GET, PUT or DELETE of one key, without options.
 ///
-/// `Responder` handles all others, including those with a query, a condition or an unknown header.
+/// `Responder` handles all others, including those with a query or a condition.
 struct PlainRequest {
     enum Operation {
         case get
@@ -48,26 +48,31 @@ struct PlainRequest {
         var length: Int?
         var hosts = 0
         for (name, value) in head.headers {
-            // Switching on the length leaves only one or two names to compare.
-            switch name.utf8.count {
-            case 4 where name.isField("host"): hosts += 1
-            // Browsers take the normal path, which applies `BrowserGuard`.
-            case 10 where name.isField("user-agent"): if BrowserGuard.isBrowser(userAgent: value) { return nil }
-            // These headers do not affect the routes for one key.
-            case 6 where name.isField("accept"),
-                12 where name.isField("content-type"), 13 where name.isField("cache-control"),
-                14 where name.isField("http2-settings"), 15 where name.isField("accept-encoding"),
-                15 where name.isField("accept-language"):
-                break
-            case 14 where name.isField("content-length") && length == nil:
-                guard let count = Int(value) else { return nil }
+            guard let header = RequestHeader(name: name) else { continue }
+            switch header {
+            case .host: hosts += 1
+            case .contentLength:
+                guard length == nil, let count = Int(value) else { return nil }
                 length = count
-            case 13 where name.isField("authorization") && authorization == nil: authorization = value
-            case 12 where name.isField("x-request-id") && requestID == nil && RequestID.isOne(value): requestID = value
-            case 10 where name.isField("connection") && (value.isField("keep-alive") || value.isField(Self.offer)):
-                break
-            case 7 where name.isField("upgrade") && value.isField("h2c"): break
-            default: return nil
+            case .authorization:
+                guard authorization == nil else { return nil }
+                authorization = value
+            case .requestID:
+                guard requestID == nil, RequestID.isOne(value) else { return nil }
+                requestID = value
+            case .connection: guard value.isField("keep-alive") || value.isField(Self.offer) else { return nil }
+            case .proxyConnection: guard value.isField("keep-alive") else { return nil }
+            case .upgrade: guard value.isField("h2c") else { return nil }
+            // Browsers take the normal path, which applies `BrowserGuard`.
+            case .userAgent: if BrowserGuard.isBrowser(userAgent: value) { return nil }
+            case .origin, .fetchSite, .fetchDestination, .accessControlRequestMethod, .kvConsole: return nil
+            case .expect, .contentRange, .transferEncoding, .ifMatch, .ifNoneMatch, .idempotencyKey, .kvSession,
+                .kvSequence, .kvRedirect:
+                return nil
+            // Only other routes read these headers.
+            case .accept, .lastEventID: break
+            // The console's cookie counts only together with `Kv-Console`.
+            case .cookie: break
             }
         }
         // A missing or repeated `Host` takes the normal path, where `HostField` reports the error.

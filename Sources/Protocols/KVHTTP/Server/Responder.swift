@@ -26,6 +26,7 @@ struct Responder: HTTPResponder {
 
     func respond(to request: Request, context: Context) async throws -> Response {
         let started = NIODeadline.now()
+        let request = request.withoutIgnoredHeaders
         let requestID = Self.requestID(request)
         var endpoint = Endpoint.unknown
         var response: Response
