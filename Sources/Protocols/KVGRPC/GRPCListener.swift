@@ -1,4 +1,3 @@
-import GRPCCore
 package import KVAccess
 import KVListening
 import KVRequests
@@ -9,8 +8,8 @@ package import NIOCore
 
 /// Serves kv.v1.KV, the standard health service and reflection over gRPC on one address.
 ///
-/// Several event loops take turns accepting connections, and each loop has its own grpc-swift server for the calls
-/// that need a task. A call and its task stay on their connection's loop, which avoids thread switches.
+/// Several event loops take turns accepting connections. A call and its task stay on their connection's loop, which
+/// avoids thread switches.
 package final class GRPCListener: Sendable {
     private let server: GRPCServerContext
     private let gate: ConnectionGate
@@ -48,7 +47,6 @@ package final class GRPCListener: Sendable {
     /// - Throws: the system's error if the address cannot be bound.
     package func run() async throws {
         let socket = try await SharedSocket(listeningOn: host, port, for: loops.count, by: loops[0].loop)
-        let services: [any RegistrableRPCService] = [server, HealthService(server), ReflectionService(server)]
         let (settings, sizes) = (server.settings, server.service.requestLimits)
         let limits = CallLimits(
             settings,
@@ -67,22 +65,26 @@ package final class GRPCListener: Sendable {
         onListening(socket.address)
         try await withThrowingDiscardingTaskGroup { group in
             for (number, connections) in loops.enumerated() {
-                let transport = LoopTransport(
-                    connections: connections,
-                    number: number,
-                    descriptor: socket.descriptors[number],
-                    server: server,
-                    limits: limits,
-                    gate: gate,
-                    unexpectedTLS: unexpectedTLS
-                )
-                let interceptors = server.authenticator == nil ? [] : [Gatekeeper(server: server)]
-                let router = GRPCServer(transport: transport, services: services, interceptors: interceptors)
-                group.addTask(executorPreference: LoopExecutor(connections.loop)) {
-                    do { try await router.serve() } catch let error as RuntimeError { throw error.cause ?? error }
+                let descriptor = socket.descriptors[number]
+                group.addTask(executorPreference: LoopExecutor(connections.loop)) { [self] in
+                    try await connections.serve(descriptor, door: number, of: gate, server.logger) { [self] channel in
+                        try adopt(channel, into: connections, limits)
+                    }
                 }
             }
         }
+    }
+
+    /// Adds the TLS handler, if enabled, and the gRPC handlers to a new connection.
+    private func adopt(_ channel: any Channel, into connections: LoopConnections, _ limits: CallLimits) throws {
+        let (settings, pipeline) = (server.settings, channel.pipeline.syncOperations)
+        let calls = CallTable(channel, limits, open: CallOpener(server: server, connections: connections).open)
+        try connections.add(calls)
+        if settings.secure == nil { try pipeline.addHandler(UnexpectedTLS(unexpectedTLS)) }
+        try settings.secure?(channel)
+        try pipeline.addHandlers([
+            PrefaceCheck(gate.foreign), ConnectionFrames(calls), CallTable.makeHTTP2Handler(settings), calls,
+        ])
     }
 
     /// Changes the connection limit without closing open connections.

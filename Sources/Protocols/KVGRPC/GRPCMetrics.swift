@@ -90,15 +90,11 @@ enum GRPCMethod: String, CaseIterable {
     case watch = "Watch"
     case reflection = "ServerReflectionInfo"
 
-    /// The method that a call names; nil if it is not served.
-    init?(_ descriptor: MethodDescriptor) {
-        // A generated descriptor also holds the kind of call, so only the names can be compared.
-        if descriptor.fullyQualifiedMethod == Kv_V1_KV.Method.Watch.descriptor.fullyQualifiedMethod {
-            self = .watchChanges
-        } else {
-            self.init(rawValue: descriptor.method)
-        }
-    }
+    /// Reflection also has an older name, which some tools still use. Its messages are the same.
+    static let byPath = Dictionary(
+        uniqueKeysWithValues: allCases.map { ($0.path, $0) }
+            + [("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", .reflection)]
+    )
 
     /// The path that clients ask for.
     var path: String {
@@ -125,6 +121,9 @@ enum GRPCMethod: String, CaseIterable {
 
     /// Whether the method needs no login, like `/readyz`.
     var isOpen: Bool { self == .check || self == .watch }
+
+    /// Whether the client sends a stream of messages.
+    var isDuplex: Bool { self == .pipeline || self == .reflection }
 
     /// Whether the method streams, so that a long call does not count as slow.
     var isStream: Bool {

@@ -9,14 +9,10 @@ import Testing
 
 @testable import KVGRPC
 
-/// Without metadata a call takes the fast path; with unknown metadata, gRPC's own server answers it.
-private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
-
 @Suite(.timeLimit(.minutes(5))) struct ElementTests {
-    @Test(arguments: ways)
-    func `a hash is replaced, extended, read, incremented and emptied`(way: Metadata) async throws {
+    @Test func `a hash is replaced, extended, read, incremented and emptied`() async throws {
         try await GRPCHarness.run { grpc async throws in
-            let calls = ElementCalls(grpc, way)
+            let calls = ElementCalls(grpc)
             let expiry = grpc.service.now + 5_000
             _ = try await grpc.put("k", "a string")
             let made = try await calls.replace(
@@ -44,10 +40,9 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways)
-    func `a list keeps its order at both ends`(way: Metadata) async throws {
+    @Test func `a list keeps its order at both ends`() async throws {
         try await GRPCHarness.run { grpc async throws in
-            let calls = ElementCalls(grpc, way)
+            let calls = ElementCalls(grpc)
             _ = try await calls.add("type: 2 elements: [{member: 'c'}, {member: 'a'}, {member: 'd'}]")
             #expect(try await calls.add("type: 2 end: END_FIRST elements: [{member: 'a'}, {member: 'b'}]").count == 5)
             #expect(try await calls.texts("type: 2 indexes {}") == ["a", "b", "c", "a", "d"])
@@ -115,10 +110,9 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways)
-    func `a write takes effect only if its condition holds`(way: Metadata) async throws {
+    @Test func `a write takes effect only if its condition holds`() async throws {
         try await GRPCHarness.run { grpc async throws in
-            let calls = ElementCalls(grpc, way)
+            let calls = ElementCalls(grpc)
             let create = "type: 2 elements {member: 'a'} condition {absent: true}"
             let version = try await calls.replace(create).version
             let stale = "type: 2 condition {version: \(version + 1)}"
@@ -149,20 +143,19 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways)
-    func `calls for strings name a collection's type or refuse it`(way: Metadata) async throws {
+    @Test func `calls for strings name a collection's type or refuse it`() async throws {
         try await GRPCHarness.run { grpc async throws in
-            let calls = ElementCalls(grpc, way)
+            let calls = ElementCalls(grpc)
             let version = try await calls.add("type: 3 elements {member: 'a'}").version
             for refused in [
-                await failure { _ = try await grpc.get("k", way) },
+                await failure { _ = try await grpc.get("k") },
                 await failure { _ = try await calls.pop("type: 2") },
                 await failure { _ = try await calls.read("type: 1 member: 'a'") },
             ] {
                 #expect(refused?.code == .failedPrecondition && refused?.reason == "WRONG_TYPE")
             }
             let head = try Kv_V1_GetRequest(textFormatString: "key: 'k' without_value: true")
-            let found: Kv_V1_GetResponse = try await grpc.call(.get, head, way)
+            let found: Kv_V1_GetResponse = try await grpc.call(.get, head)
             #expect(try found == .init(textFormatString: "found: true type: VALUE_TYPE_SET version: \(version)"))
             _ = try await grpc.put("s", "v")
             let pages: [Kv_V1_ScanResponse] = try await calls.stream(.scan, Kv_V1_ScanRequest())
@@ -205,10 +198,9 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways)
-    func `a pipeline serves every call on elements`(way: Metadata) async throws {
+    @Test func `a pipeline serves every call on elements`() async throws {
         try await GRPCHarness.run { grpc async throws in
-            let calls = ElementCalls(grpc, way)
+            let calls = ElementCalls(grpc)
             _ = try await calls.add("type: 3 elements {member: 'x'}")
             let request = try Kv_V1_PipelineRequest(
                 textFormatString: """

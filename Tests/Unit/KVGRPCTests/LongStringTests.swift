@@ -11,8 +11,6 @@ import Testing
 
 /// 23,890 bytes, in which a missing or repeated part shows.
 private let long = (0..<5_000).map { "\($0)," }.joined()
-/// Without metadata a call takes the fast path; with unknown metadata, gRPC's own server answers it.
-private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
 
 /// With pages of 16 bytes, a string of over 8 KiB is read in parts.
 private func makeService() -> FakeService {
@@ -22,12 +20,10 @@ private func makeService() -> FakeService {
 }
 
 @Suite(.timeLimit(.minutes(5))) struct LongStringTests {
-    @Test(arguments: ways) func `a string that is stored and read in parts arrives whole`(
-        metadata: Metadata
-    ) async throws {
+    @Test func `a string that is stored and read in parts arrives whole`() async throws {
         try await GRPCHarness.run(service: makeService()) { grpc in
-            let written = try await grpc.put("a", long, metadata)
-            let read = try await grpc.get("a", metadata)
+            let written = try await grpc.put("a", long)
+            let read = try await grpc.get("a")
             #expect(read.found && read.value == Data(long.utf8))
             #expect(read.length == 23_890 && read.version == written.version)
             // One write in 47 parts, and one read in 24.
@@ -36,13 +32,12 @@ private func makeService() -> FakeService {
         }
     }
 
-    @Test(arguments: ways)
-    func `a pipeline reads more long strings than are assembled at a time`(metadata: Metadata) async throws {
+    @Test func `a pipeline reads more long strings than are assembled at a time`() async throws {
         try await GRPCHarness.run(service: makeService()) { grpc in
             _ = try await grpc.put("a", long)
             let count = 3 * WholeValues.runningMax
             let values = Mutex<[UInt64: Data]>([:])
-            try await grpc.stream(.pipeline, metadata) { (writer: RPCWriter<Kv_V1_PipelineRequest>) in
+            try await grpc.stream(.pipeline) { (writer: RPCWriter<Kv_V1_PipelineRequest>) in
                 var message = Kv_V1_PipelineRequest()
                 message.calls = (0..<count).map { id in .with { ($0.id, $0.get.key) = (UInt64(id), Data("a".utf8)) } }
                 try await writer.write(message)

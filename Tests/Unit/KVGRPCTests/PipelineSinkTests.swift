@@ -26,14 +26,25 @@ import Testing
         return sink
     }
 
-    @Test func `a long string is not fetched until the client has read the earlier answers`() async throws {
+    /// Waits for the next answers; nil at the end.
+    private func answers(of sink: PipelineSink) async -> [Kv_V1_PipelineResponse.Answer]? {
+        while true {
+            switch sink.ready(orWake: nil) {
+            case .answers(let answers): return answers
+            case .none: await Task.yield()
+            case .over: return nil
+            }
+        }
+    }
+
+    @Test func `a long string is not fetched until the client has read the earlier answers`() async {
         let sink = makeSink(reads: 2)
         OwnedReply(.found, value: [UInt8](repeating: 1, count: 4 << 20)).lend { sink.complete(0, $0) }
         // The fetch of so long a string fails as soon as it starts.
         let opened = OpenedString(key: [97], range: 0..<16_777_217)
         OwnedReply(.opened, value: opened.encoded).lend { sink.complete(1, $0) }
-        let first = try await sink.answers()
-        let second = try await sink.answers()
+        let first = await answers(of: sink)
+        let second = await answers(of: sink)
         #expect(first?.count == 1)
         #expect(second?.first?.error.reason == "TOO_LARGE")
     }
@@ -51,14 +62,8 @@ import Testing
         for _ in 0..<20 {
             let sink = makeSink(reads: 1)
             let answering = Task.detached { reply.lend { sink.complete(0, $0) } }
-            var (count, isOver) = (0, false)
-            while !isOver {
-                switch sink.ready(orWake: nil) {
-                case .answers(let answers): count += answers.count
-                case .none: await Task.yield()
-                case .over: isOver = true
-                }
-            }
+            var count = 0
+            while let answers = await answers(of: sink) { count += answers.count }
             await answering.value
             #expect(count == 1)
         }

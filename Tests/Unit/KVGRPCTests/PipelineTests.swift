@@ -10,9 +10,6 @@ import Testing
 private typealias Call = Kv_V1_PipelineRequest.Call
 private typealias Answers = RPCAsyncSequence<Kv_V1_PipelineResponse, any Error>
 
-/// Without metadata a pipeline takes the fast path; with unknown metadata, gRPC's own server answers it.
-private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
-
 @Suite(.timeLimit(.minutes(5))) struct PipelineTests {
     private static func put(_ id: UInt64, _ key: String, _ value: String = "v") -> Call {
         var call = Call()
@@ -31,11 +28,10 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
     private func run(
         _ grpc: GRPCHarness,
         _ calls: [Call],
-        size: Int = 10,
-        _ metadata: Metadata = [:]
+        size: Int = 10
     ) async throws -> [Kv_V1_PipelineResponse.Answer] {
         let found = Mutex<[Kv_V1_PipelineResponse.Answer]>([])
-        try await grpc.stream(.pipeline, metadata) { writer in
+        try await grpc.stream(.pipeline) { writer in
             var rest = calls[...]
             while !rest.isEmpty {
                 try await writer.write(Self.message(Array(rest.prefix(size))))
@@ -47,44 +43,42 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         return found.withLock { $0 }
     }
 
-    @Test(arguments: ways) func `slow calls are reported with their keys`(metadata: Metadata) async throws {
+    @Test func `slow calls are reported with their keys`() async throws {
         var settings = GRPCSettings()
         settings.slowNanoseconds = 1
         try await GRPCHarness.run(settings: settings) { grpc in
-            _ = try await grpc.put("a", "v", metadata)
-            _ = try await run(grpc, [Self.put(1, "b"), Self.put(2, "c")], metadata)
+            _ = try await grpc.put("a", "v")
+            _ = try await run(grpc, [Self.put(1, "b"), Self.put(2, "c")])
             #expect(
                 grpc.service.takeSlow() == ["Put|a|default|1", "Pipeline put|b|default|1", "Pipeline put|c|default|1"]
             )
         }
     }
 
-    @Test(arguments: [1, 10, 5_000], ways)
-    func `every request is answered once, however many come in a message`(size: Int, way: Metadata) async throws {
+    @Test(arguments: [1, 10, 5_000])
+    func `every request is answered once, however many come in a message`(size: Int) async throws {
         var settings = GRPCSettings()
         settings.pipelineMax = 16
         try await GRPCHarness.run(settings: settings) { grpc async throws in
-            let answers = try await run(grpc, (1...2_000).map { Self.put($0, "k\($0 % 50)", "\($0)") }, size: size, way)
+            let answers = try await run(grpc, (1...2_000).map { Self.put($0, "k\($0 % 50)", "\($0)") }, size: size)
             #expect(answers.map(\.id).sorted() == Array(1...2_000))
             #expect(answers.allSatisfy { $0.put.version > 0 })
             #expect(grpc.service.value("k49") == Array("1999".utf8))
         }
     }
 
-    @Test(arguments: ways) func `what waits to be read has a bound, beyond which values are not read any more`(
-        way: Metadata
-    ) async throws {
+    @Test func `what waits to be read has a bound, beyond which values are not read any more`() async throws {
         var settings = GRPCSettings()
         settings.unreadBytesMax = 1 << 20
         try await GRPCHarness.run(settings: settings) { grpc async throws in
-            _ = try await run(grpc, [Self.put(1, "k", String(repeating: "v", count: 200 << 10))], way)
+            _ = try await run(grpc, [Self.put(1, "k", String(repeating: "v", count: 200 << 10))])
             let get = Call.with {
                 $0.id = 2
                 $0.get.key = Data("k".utf8)
             }
             let counts = Mutex((values: 0, refused: 0))
             let error = await #expect(throws: RPCError.self) {
-                try await grpc.stream(.pipeline, way) { writer in
+                try await grpc.stream(.pipeline) { writer in
                     try await writer.write(Self.message(Array(repeating: get, count: 64)))
                 } receive: { (messages: Answers) in
                     for try await message in messages {
@@ -99,15 +93,15 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
             let found = counts.withLock { $0 }
             #expect((1...8).contains(found.values) && found.values + found.refused == 64, "\(found)")
             // Closing a pipeline releases its memory budget.
-            let after = try await run(grpc, [get], way)
+            let after = try await run(grpc, [get])
             #expect(after.first?.get.value.count == 200 << 10)
         }
     }
 
-    @Test(arguments: ways) func `answers come when they are there, by their ids`(way: Metadata) async throws {
+    @Test func `answers come when they are there, by their ids`() async throws {
         try await GRPCHarness.run { grpc async throws in
             grpc.service.hold()
-            try await grpc.stream(.pipeline, way) { writer in
+            try await grpc.stream(.pipeline) { writer in
                 try await writer.write(Self.message([Self.put(1, "a"), Self.put(2, "b")]))
                 try await writer.write(Self.message([Call.with { $0.id = 3 }]))
                 // Replies must arrive while the request stream is still open.
@@ -130,12 +124,12 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways) func `no more than its bound is under way, and the rest waits`(way: Metadata) async throws {
+    @Test func `no more than its bound is under way, and the rest waits`() async throws {
         var settings = GRPCSettings()
         settings.pipelineMax = 8
         try await GRPCHarness.run(settings: settings) { grpc async throws in
             grpc.service.hold()
-            try await grpc.stream(.pipeline, way) { writer in
+            try await grpc.stream(.pipeline) { writer in
                 try await writer.write(Self.message((1...100).map { Self.put($0, "k") }))
                 while grpc.service.heldCount < 8 { await Task.yield() }
                 for _ in 0..<1_000 { await Task.yield() }
@@ -149,12 +143,12 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways) func `a write waits for an earlier read of its key`(way: Metadata) async throws {
+    @Test func `a write waits for an earlier read of its key`() async throws {
         try await GRPCHarness.run { grpc async throws in
             _ = try await grpc.put("k", "old")
             grpc.service.hold()
             let get = Call.with { $0.get.key = Data("k".utf8) }
-            try await grpc.stream(.pipeline, way) { writer in
+            try await grpc.stream(.pipeline) { writer in
                 try await writer.write(Self.message([get, Self.put(1, "other"), Self.put(2, "k", "new")]))
                 while grpc.service.heldCount < 2 { await Task.yield() }
                 #expect(grpc.service.value("k") == Array("old".utf8))
@@ -169,8 +163,8 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
     }
 
     /// With room for one call, the write is admitted only after the read's error was sent.
-    @Test(arguments: [1, 16], ways)
-    func `a write behind a failed read is refused, and can be sent again`(room: Int, way: Metadata) async throws {
+    @Test(arguments: [1, 16])
+    func `a write behind a failed read is refused, and can be sent again`(room: Int) async throws {
         var settings = GRPCSettings()
         settings.pipelineMax = room
         try await GRPCHarness.run(settings: settings) { grpc async throws in
@@ -178,7 +172,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
             grpc.service.fail(with: ServiceError(.tooLarge, "too long"))
             let get = Call.with { $0.get.key = Data("k".utf8) }
             let reasons = Mutex<[String]>([])
-            try await grpc.stream(.pipeline, way) { writer in
+            try await grpc.stream(.pipeline) { writer in
                 try await writer.write(Self.message([get, Self.put(1, "k")]))
                 while grpc.service.heldCount < 1 { await Task.yield() }
                 grpc.service.fail(with: nil)
@@ -196,7 +190,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways) func `each kind of request has its answer`(way: Metadata) async throws {
+    @Test func `each kind of request has its answer`() async throws {
         try await GRPCHarness.run { grpc async throws in
             let key = Data("k".utf8)
             let calls: [Call] = [
@@ -248,7 +242,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
                     $0.put.condition.absent = true
                 },
             ]
-            let found = try await run(grpc, calls, way)
+            let found = try await run(grpc, calls)
             let answers = Dictionary(uniqueKeysWithValues: found.map { ($0.id, $0) })
             #expect(answers[2]?.increment.value == 2)
             #expect(answers[3]?.append.length == 2)
@@ -263,15 +257,13 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways) func `a stopping server answers what is under way and ends the pipeline`(
-        way: Metadata
-    ) async throws {
+    @Test func `a stopping server answers what is under way and ends the pipeline`() async throws {
         try await GRPCHarness.run { grpc async throws in
             grpc.service.hold()
             let (ends, end) = AsyncStream<Void>.makeStream()
             let count = Mutex(0)
             let failed = await failure {
-                try await grpc.stream(.pipeline, way) { writer in
+                try await grpc.stream(.pipeline) { writer in
                     try await writer.write(Self.message((1...5).map { Self.put($0, "k") }))
                     while grpc.service.heldCount < 5 { await Task.yield() }
                     grpc.listener.stop()
@@ -287,15 +279,13 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways) func `what is no request ends the pipeline after what came before it`(
-        way: Metadata
-    ) async throws {
+    @Test func `what is no request ends the pipeline after what came before it`() async throws {
         try await GRPCHarness.run { grpc async throws in
             let answered = Mutex(0)
             let error = await #expect(throws: RPCError.self) {
                 // A put's `key` field has the same wire format as a call in a pipeline. Use that field to send first a
                 // valid call and then garbage.
-                try await grpc.stream(.pipeline, way) { (writer: RPCWriter<Kv_V1_PutRequest>) in
+                try await grpc.stream(.pipeline) { (writer: RPCWriter<Kv_V1_PutRequest>) in
                     let call: Data = try Self.put(1, "a").serializedBytes()
                     try await writer.write(.with { $0.key = call })
                     while answered.withLock({ $0 }) == 0 { await Task.yield() }
@@ -309,15 +299,13 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
         }
     }
 
-    @Test(arguments: ways) func `who goes away leaves nothing behind, and what was sent is done`(
-        way: Metadata
-    ) async throws {
+    @Test func `who goes away leaves nothing behind, and what was sent is done`() async throws {
         var settings = GRPCSettings()
         settings.pipelineMax = 8
         try await GRPCHarness.run(settings: settings) { grpc async throws in
             grpc.service.hold()
             let client = Task {
-                try await grpc.stream(.pipeline, way) { writer in
+                try await grpc.stream(.pipeline) { writer in
                     try await writer.write(Self.message((1...20).map { Self.put($0, "k\($0)") }))
                     try await Task.sleep(for: .seconds(600))
                 } receive: { (messages: Answers) in
@@ -337,15 +325,13 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
             )
             while ended.value == 0 { await Task.yield() }
             #expect(grpc.service.value("k8") == Array("v".utf8))
-            #expect(try await run(grpc, [Self.put(1, "after")], way).count == 1)
+            #expect(try await run(grpc, [Self.put(1, "after")]).count == 1)
         }
     }
 
-    @Test(arguments: ways) func `a pipeline that is given up unread disturbs no other call of its connection`(
-        way: Metadata
-    ) async throws {
+    @Test func `a pipeline that is given up unread disturbs no other call of its connection`() async throws {
         try await GRPCHarness.run { grpc async throws in
-            _ = try await run(grpc, [Self.put(1, "k", String(repeating: "v", count: 900 << 10))], way)
+            _ = try await run(grpc, [Self.put(1, "k", String(repeating: "v", count: 900 << 10))])
             let get = Call.with {
                 $0.id = 2
                 $0.get.key = Data("k".utf8)
@@ -353,7 +339,7 @@ private let ways: [Metadata] = [[:], ["unheard-of": "x"]]
             // Each call leaves enough replies unread to fill the connection's flow-control window.
             for _ in 0..<4 {
                 let unread = Task {
-                    try await grpc.stream(.pipeline, way) { writer in
+                    try await grpc.stream(.pipeline) { writer in
                         try await writer.write(Self.message(Array(repeating: get, count: 30)))
                         try await Task.sleep(for: .seconds(600))
                     } receive: { (_: Answers) in

@@ -122,7 +122,7 @@ import Testing
     }
 
     @Test func `the store's Watch needs a login, unlike that of the health service`() {
-        #expect(GRPCMethod(Kv_V1_KV.Method.Watch.descriptor)?.isOpen == false)
-        #expect(GRPCMethod(Grpc_Health_V1_Health.Method.Watch.descriptor)?.isOpen == true)
+        #expect(GRPCMethod.byPath["/kv.v1.KV/Watch"]?.isOpen == false)
+        #expect(GRPCMethod.byPath["/grpc.health.v1.Health/Watch"]?.isOpen == true)
     }
 }

@@ -1,150 +1,155 @@
 import GRPCCore
 import NIOCore
 import NIOHPACK
+import SwiftProtobuf
+import Synchronization
 
-/// Connects a call's stream to the task in which grpc-swift serves it.
+/// Serves a call that has one request message and several steps, such as a scan, in a task.
 ///
-/// SENDABLE: the stream and the continuations are used only on the connection's event loop.
+/// The task starts once the message has arrived. It is never interrupted, so a long one must watch `isCancelled`.
+///
+/// SENDABLE: the stream and the mutable state are used only on the connection's event loop.
 final class TaskCall: CallHandler, @unchecked Sendable {
-    typealias Request = RPCRequestPart<[UInt8]>
-    typealias Response = RPCResponsePart<[UInt8]>
-    typealias Body =
-        @Sendable (RPCStream<LoopTransport.Inbound, LoopTransport.Outbound>, ServerContext) async -> Void
+    /// Returns the response of a unary call, or nil at the end of a stream.
+    private typealias Body = @Sendable (TaskCall) async throws -> [UInt8]?
 
-    /// The task waits for the client once this many bytes of its messages are unread.
-    private static let aheadBytesMax = 64 << 10
-    private static let cutError = RPCError(code: .unavailable, message: "the call has ended")
-
-    private let descriptor: MethodDescriptor
+    let call: OneCall
     private let stream: CallStream
-    private let channel: any Channel
-    /// The request's first part, until the task has read it.
-    private var metadata: Metadata?
-    private var reader: CheckedContinuation<Request?, any Error>?
-    private var writers: [CheckedContinuation<Void, any Error>] = []
-    private var cancellation: ServerContext.RPCCancellationHandle?
-    private var isCancelled = false
-    /// Whether the task that reads the requests has been cancelled.
-    private var isReadingCancelled = false
+    private let opener: CallOpener
+    private let eventLoop: any EventLoop
+    private let decode: (ByteBuffer) throws(RPCError) -> Body
+    private let cancelled = Atomic(false)
+    private var onCancel: (@Sendable () -> Void)?
+    private var writer: CheckedContinuation<Void, any Error>?
+    private var expiry: Scheduled<Void>?
 
-    init(_ descriptor: MethodDescriptor, _ headers: HPACKHeaders, _ stream: CallStream) {
-        (self.descriptor, self.stream, channel) = (descriptor, stream, stream.connection.channel)
-        var metadata = Metadata()
-        for (name, value, _) in headers { metadata.addString(value, forKey: name) }
-        self.metadata = metadata
+    private init(
+        _ call: OneCall,
+        _ stream: CallStream,
+        _ opener: CallOpener,
+        decode: @escaping (ByteBuffer) throws(RPCError) -> Body
+    ) {
+        (self.call, self.stream, self.opener, self.decode) = (call, stream, opener, decode)
+        eventLoop = stream.connection.eventLoop
     }
 
-    /// Serves the call with grpc-swift's router.
-    func run(_ body: Body) async {
-        await withServerContextRPCCancellationHandle { handle in
-            onLoop { [self] in if isCancelled { handle.cancel() } else { cancellation = handle } }
-            let requests = AsyncThrowingStream<Request, any Error> { [self] in try await read() }
-            await body(
-                RPCStream(descriptor: descriptor, inbound: .init(wrapping: requests), outbound: .init(wrapping: self)),
-                ServerContext(
-                    descriptor: descriptor,
-                    remotePeer: Self.name(of: channel.remoteAddress),
-                    localPeer: Self.name(of: channel.localAddress),
-                    cancellation: handle
-                )
-            )
+    /// A call with one response.
+    convenience init<Request: Message, Response: Message>(
+        _ call: OneCall,
+        _ stream: CallStream,
+        _ opener: CallOpener,
+        answer: @escaping @Sendable (Request, OneCall) async throws -> Response
+    ) {
+        self.init(call, stream, opener) { bytes throws(RPCError) in
+            let request = try Request(input: bytes)
+            return { try await answer(request, $0.call).serializedBytes() }
         }
-        await finish()
     }
 
-    /// An address as gRPC writes it, such as `ipv4:10.0.0.1:4711`.
-    private static func name(of address: SocketAddress?) -> String {
-        guard let address, let host = address.ipAddress, let port = address.port else { return "unknown" }
-        return address.protocol == .inet6 ? "ipv6:[\(host)]:\(port)" : "ipv4:\(host):\(port)"
+    /// A call with a stream of responses.
+    convenience init<Request: Message>(
+        _ call: OneCall,
+        _ stream: CallStream,
+        _ opener: CallOpener,
+        send: @escaping @Sendable (Request, TaskCall) async throws -> Void
+    ) {
+        self.init(call, stream, opener) { bytes throws(RPCError) in
+            let request = try Request(input: bytes)
+            return { task in
+                try await send(request, task)
+                return nil
+            }
+        }
     }
 
-    private func onLoop(_ job: @escaping @Sendable () -> Void) {
-        if channel.eventLoop.inEventLoop { job() } else { channel.eventLoop.execute(job) }
-    }
+    private var server: GRPCServerContext { opener.server }
 
     // MARK: The stream's events
 
     func inputArrived() {
-        guard let waiting = reader.take() else { return }
-        guard !stream.hasEnded else { return waiting.resume(throwing: Self.cutError) }
         do throws(RPCError) {
-            switch try stream.nextInput() {
-            case .message(let bytes): waiting.resume(returning: .message(Array(buffer: bytes)))
-            case .awaited: reader = waiting
-            case .ended: waiting.resume(returning: nil)
+            guard let message = try stream.onlyInput() else { return }
+            let body = try decode(message)
+            if call.method.isStream {
+                stream.send(headers: call.responseHeaders)
+                expiry = call.scheduleExpiry(on: eventLoop) { [self] in cancel() }
             }
+            opener.connections.run { [self] in await run(body) }
         } catch {
-            waiting.resume(throwing: error)
+            stream.finish(HPACKHeaders(error))
         }
     }
 
-    func outputDrained() { for writer in exchange(&writers, with: []) { writer.resume() } }
+    func outputDrained() { writer.take()?.resume() }
 
-    func serverIsStopping() {
-        isCancelled = true
-        cancellation.take()?.cancel()
-    }
+    func serverIsStopping() { cancel() }
 
     func callWasCut() {
-        serverIsStopping()
-        interruptWaits()
+        cancel()
+        writer.take()?.resume(throwing: call.endedEarly)
     }
 
-    private func interruptWaits() {
-        reader.take()?.resume(throwing: Self.cutError)
-        for writer in exchange(&writers, with: []) { writer.resume(throwing: Self.cutError) }
+    private func cancel() {
+        cancelled.store(true, ordering: .relaxed)
+        onCancel.take()?()
     }
 
     // MARK: The task's side
 
-    private func read() async throws -> Request? {
-        try await withTaskCancellationHandler {
-            try await withCheckedThrowingContinuation { continuation in
-                onLoop { [self] in
-                    if let metadata = metadata.take() { return continuation.resume(returning: .metadata(metadata)) }
-                    guard !isReadingCancelled else { return continuation.resume(throwing: CancellationError()) }
-                    reader = continuation
-                    inputArrived()
+    /// Whether the client has left, the deadline has passed, or the server is stopping.
+    var isCancelled: Bool { cancelled.load(ordering: .relaxed) }
+
+    /// Calls `action` on the event loop once the call is cancelled; this replaces any earlier action.
+    func whenCancelled(_ action: @escaping @Sendable () -> Void) {
+        onLoop { [self] in if isCancelled { action() } else { onCancel = action } }
+    }
+
+    /// Returns after `duration`, or as soon as the call is cancelled.
+    func sleep(for duration: Duration) async {
+        let timer = eventLoop.scheduleTask(in: TimeAmount(duration)) {}
+        whenCancelled { timer.cancel() }
+        // The timer fails only if it is cancelled.
+        try? await timer.futureResult.get()
+    }
+
+    /// Sends a message, and waits if the client has much to read.
+    /// - Throws: if the call has ended.
+    func write(_ message: some Message) async throws {
+        let bytes: [UInt8] = try message.serializedBytes()
+        try await withCheckedThrowingContinuation { (continuation: CheckedContinuation<Void, any Error>) in
+            onLoop { [self] in
+                guard stream.send(message: bytes), !stream.hasEnded else {
+                    return continuation.resume(throwing: call.endedEarly)
                 }
-            }
-        } onCancel: {
-            // A cancellation handler must not resume a continuation, because it runs under the task's lock.
-            channel.eventLoop.execute { [self] in
-                isReadingCancelled = true
-                reader.take()?.resume(throwing: CancellationError())
+                if stream.isFarAhead { writer = continuation } else { continuation.resume() }
             }
         }
     }
 
-    private func send(_ part: Response, _ continuation: CheckedContinuation<Void, any Error>) {
-        guard !stream.hasEnded else { return continuation.resume(throwing: Self.cutError) }
-        switch part {
-        case .metadata(let metadata):
-            var headers = HPACKHeaders.answered
-            headers.add(metadata)
-            stream.send(headers: headers)
-        case .message(let bytes):
-            guard stream.send(message: bytes) else { return continuation.resume(throwing: Self.cutError) }
-            guard stream.unreadBytes < Self.aheadBytesMax else { return writers.append(continuation) }
-        case .status(let status, let metadata):
-            stream.finish(HPACKHeaders(status: status.code, status.message, metadata))
-            interruptWaits()
+    private func run(_ body: Body) async {
+        do {
+            let response = try await body(self)
+            onLoop { [self] in finish(response, nil) }
+        } catch {
+            let failure = await server.addressed(error as? GRPCFailure ?? call.endedEarly)
+            onLoop { [self] in finish(nil, failure) }
         }
-        continuation.resume()
-    }
-}
-
-extension TaskCall: ClosableRPCWriterProtocol {
-    func write(_ part: Response) async throws {
-        try await withCheckedThrowingContinuation { continuation in onLoop { [self] in send(part, continuation) } }
     }
 
-    func write(contentsOf parts: some Sequence<Response>) async throws {
-        for part in parts { try await write(part) }
+    private func finish(_ response: [UInt8]?, _ failure: GRPCFailure?) {
+        expiry.take()?.cancel()
+        onCancel = nil
+        if !call.method.isStream, !call.method.isOpen {
+            server.slowCalls(of: call.session).note(call.method.rawValue, since: call.startedAt)
+        }
+        if let response {
+            stream.send(headers: call.responseHeaders)
+            stream.send(message: response)
+        }
+        server.end(call, on: stream, failure)
     }
 
-    /// Ends a call that has no status yet.
-    func finish() async { onLoop { [self] in stream.refuse(.internalError, "the call ended without a status") } }
-
-    func finish(throwing error: any Error) async { await finish() }
+    private func onLoop(_ job: @escaping @Sendable () -> Void) {
+        if eventLoop.inEventLoop { job() } else { eventLoop.execute(job) }
+    }
 }

@@ -72,8 +72,10 @@ package final class CallStream {
     static let refusalGrace = TimeAmount.seconds(2)
     /// Long messages are written in pieces of this size, so that a slow client's progress can be seen.
     private static let pieceBytes = 64 << 10
+    private static let aheadBytesMax = 64 << 10
     /// A message starts with a compression flag and its length.
     private static let prefixBytes = 5
+    private static let noMessage = RPCError(code: .invalidArgument, message: "the call ended without a request message")
 
     let id: HTTP2StreamID
     let connection: CallTable
@@ -164,8 +166,24 @@ package final class CallStream {
         return .message(message)
     }
 
+    /// Takes the message of a call that has only one; nil until the client has closed its side.
+    /// - Throws: unless the input is exactly one readable message.
+    func onlyInput() throws(RPCError) -> ByteBuffer? {
+        guard isInputOver || hasSecondMessage else {
+            awaitInput()
+            return nil
+        }
+        guard case .message(let message) = try nextInput() else { throw Self.noMessage }
+        guard !hasInput else {
+            // If the rest is unreadable, that error is more precise.
+            _ = try nextInput()
+            throw RPCError(code: .internalError, message: "Too many messages.")
+        }
+        return message
+    }
+
     /// The next message, which stays in the input; nil if it is incomplete or compressed.
-    var firstMessage: ByteBuffer? {
+    private var firstMessage: ByteBuffer? {
         guard let size = firstMessageBytes, let start = received?.readerIndex,
             received?.getInteger(at: start, as: UInt8.self) == 0
         else { return nil }
@@ -175,12 +193,12 @@ package final class CallStream {
     var hasInput: Bool { bufferedBytes > 0 }
 
     /// Whether input has arrived after the next message.
-    var hasSecondMessage: Bool { firstMessageBytes.map { $0 < bufferedBytes } ?? false }
+    private var hasSecondMessage: Bool { firstMessageBytes.map { $0 < bufferedBytes } ?? false }
 
     package func discardInput() { received = nil }
 
-    /// Lets the client send more; the handler calls this only if the buffered input is not enough.
-    func awaitInput() {
+    /// Lets the client send more, because the buffered input is not enough.
+    private func awaitInput() {
         if awaitedSince == nil { awaitedSince = .now() }
         refillWindow()
     }
@@ -202,6 +220,9 @@ package final class CallStream {
     }
 
     // MARK: Output
+
+    /// Whether a streaming handler should wait for `outputDrained` before it sends more.
+    var isFarAhead: Bool { unreadBytes >= Self.aheadBytesMax }
 
     /// Starts the response; without this call, it starts with the usual headers when they are needed.
     func send(headers: HPACKHeaders) {
@@ -287,7 +308,7 @@ package final class CallStream {
         handler?.callWasCut()
     }
 
-    func refuseWithoutMessage() { refuse(.invalidArgument, "the call ended without a request message") }
+    func refuseWithoutMessage() { refuse(Status.Code(Self.noMessage.code), Self.noMessage.message) }
 
     // MARK: Ending
 

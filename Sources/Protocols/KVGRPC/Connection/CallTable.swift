@@ -32,7 +32,7 @@ final class CallTable: ChannelInboundHandler, TimedConnection {
     /// The bytes that the client has used of the connection's flow-control window since the last refill.
     private var windowDebt = 0
     private var hasReceivedFrame = false
-    private var isServerStopping = false
+    private(set) var isServerStopping = false
     private var isFlushScheduled = false
     private var isClosing = false
 

@@ -16,10 +16,12 @@ package protocol TimedConnection: AnyObject {
 ///
 /// SENDABLE: used only on that loop, except for `loop` and `tasks`, which are constant.
 final class LoopConnections: @unchecked Sendable {
+    typealias Job = @Sendable () async -> Void
+
     let loop: any EventLoop
-    /// The calls that need a task; the sequence ends once the loop has stopped listening and has no connection.
-    let tasks: AsyncStream<TaskCall>
-    private let taskQueue: AsyncStream<TaskCall>.Continuation
+    /// The jobs that need a task; the sequence ends once the loop has stopped listening and has no connection.
+    let tasks: AsyncStream<Job>
+    private let taskQueue: AsyncStream<Job>.Continuation
     private var connections: [ObjectIdentifier: any TimedConnection] = [:]
     private var listening: (any Channel)?
     private var timer: RepeatedTask?
@@ -36,8 +38,7 @@ final class LoopConnections: @unchecked Sendable {
         door: Int,
         of gate: ConnectionGate,
         _ logger: Logger,
-        adopt: @escaping @Sendable (any Channel) throws -> Void,
-        runTask: @escaping @Sendable (TaskCall) async -> Void = { _ in }
+        adopt: @escaping @Sendable (any Channel) throws -> Void
     ) async throws {
         let channel = try await ServerBootstrap(group: loop)
             // Accept one connection at a time, so that another event loop can take the next one.
@@ -59,7 +60,7 @@ final class LoopConnections: @unchecked Sendable {
         loop.execute { [self] in start(listeningOn: channel) }
         await withTaskCancellationHandler {
             await withDiscardingTaskGroup { group in
-                for await call in tasks { group.addTask { await runTask(call) } }
+                for await job in tasks { group.addTask(operation: job) }
             }
         } onCancel: {
             loop.execute { [self] in stop(isGraceful: false) }
@@ -93,8 +94,8 @@ final class LoopConnections: @unchecked Sendable {
         }
     }
 
-    /// Starts a task for the call; the limits on connections and their calls bound the queue.
-    func run(_ call: TaskCall) { taskQueue.yield(call) }
+    /// Starts a task for a call's job; the limits on connections and their calls bound the queue.
+    func run(_ job: @escaping Job) { taskQueue.yield(job) }
 
     /// Stops accepting, and closes each connection: after its calls have finished if `isGraceful`, or else immediately.
     func stop(isGraceful: Bool) {

@@ -1,11 +1,9 @@
-import GRPCCore
 import KVAccess
 import KVBase
 import KVRequests
 import NIOCore
 
-// Many requests over one stream: one task reads and submits them, and another writes the answers. `PlainPipeline` is
-// the fast path without tasks.
+// The parts of `PipelineCall` that need no stream.
 
 extension GRPCServerContext {
     /// A pipeline is ended if its unread answers exceed this many bytes.
@@ -21,61 +19,6 @@ extension GRPCServerContext {
             slowCalls(of: session),
             wholeValues: wholeValues
         )
-    }
-
-    func run(
-        pipeline messages: RPCAsyncSequence<Kv_V1_PipelineRequest, any Error>,
-        _ call: OneCall,
-        _ writer: RPCWriter<Kv_V1_PipelineResponse>
-    ) async throws {
-        let sink = makePipelineSink(for: call.session)
-        let input = PipelineInput(reader, call.session, into: sink, redirects: try call.redirects)
-        try await withRPCCancellationHandler {
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                group.addTask { [self] in await read(messages, into: sink, input) }
-                do {
-                    while let answers = try await sink.answers() { try await write(answers, writer) }
-                } catch {
-                    // Wakes the reading task, which could otherwise wait forever.
-                    sink.stop(error)
-                    sink.abandon()
-                    group.cancelAll()
-                    throw error
-                }
-            }
-        } onCancelRPC: {
-            sink.stop(call.endedEarly)
-        }
-    }
-
-    private func read(
-        _ messages: RPCAsyncSequence<Kv_V1_PipelineRequest, any Error>,
-        into sink: PipelineSink,
-        _ input: PipelineInput
-    ) async {
-        var input = input
-        do {
-            for try await message in messages {
-                sink.messageBegan()
-                var rest = message.calls[...]
-                while !rest.isEmpty {
-                    let room = await sink.room()
-                    guard room > 0 else { return sink.endInput() }
-                    input.submit(rest.prefix(room))
-                    rest = rest.dropFirst(room)
-                }
-            }
-            sink.endInput()
-        } catch {
-            sink.endInput(error)
-        }
-    }
-
-    private func write(
-        _ answers: [Kv_V1_PipelineResponse.Answer],
-        _ writer: RPCWriter<Kv_V1_PipelineResponse>
-    ) async throws {
-        for message in Kv_V1_PipelineResponse.messages(of: await addressed(answers)) { try await writer.write(message) }
     }
 
     /// Adds the leader's address to each error that names a leader.

@@ -1,5 +1,4 @@
 import FoundationEssentials
-import GRPCCore
 import KVBase
 import KVRequests
 import KVService
@@ -7,20 +6,11 @@ import KVService
 // The change stream over gRPC. docs/use/changes.md
 
 extension GRPCServerContext {
-    func watch(
-        request: ServerRequest<Kv_V1_WatchRequest>,
-        context: ServerContext
-    ) async throws -> StreamingServerResponse<Kv_V1_WatchResponse> {
-        await stream(.watchChanges, request.metadata, context) { [self] call, writer in
-            let follower = ChangeFollower(call.session, try ChangeQuery(request.message))
-            // The library also cancels a call when the node stops.
-            try await withRPCCancellationHandler {
-                try await send(follower, to: writer)
-            } onCancelRPC: {
-                follower.stop()
-            }
-            throw call.endedEarly
-        }
+    func watch(_ request: Kv_V1_WatchRequest, _ task: TaskCall) async throws {
+        let follower = ChangeFollower(task.call.session, try ChangeQuery(request))
+        task.whenCancelled { follower.stop() }
+        try await send(follower, to: task)
+        throw task.call.endedEarly
     }
 
     /// Many clients accept only 8 KiB of trailers, and replace a longer error with one of their own.
@@ -29,9 +19,9 @@ extension GRPCServerContext {
     /// Sends pages of changes until `follower` is stopped.
     ///
     /// Each write waits for flow control.
-    private func send(_ follower: ChangeFollower, to writer: RPCWriter<Kv_V1_WatchResponse>) async throws {
+    private func send(_ follower: ChangeFollower, to task: TaskCall) async throws {
         do {
-            while !follower.isStopped { try await send(try await follower.next(), to: writer) }
+            while !follower.isStopped { try await send(try await follower.next(), to: task) }
         } catch let error as ChangeFailure {
             var failure = GRPCFailure(error.error)
             if let oldest = error.oldest?.text {
@@ -39,7 +29,7 @@ extension GRPCServerContext {
                 // read.
                 var message = Kv_V1_WatchResponse()
                 message.compacted.oldest = oldest
-                try await writer.write(message)
+                try await task.write(message)
                 if oldest.utf8.count <= Self.trailerPositionBytesMax { failure.metadata["oldest"] = oldest }
             }
             throw failure
@@ -47,14 +37,14 @@ extension GRPCServerContext {
     }
 
     /// Sends a page in messages of a bounded size; only the last one has the position.
-    private func send(_ page: ChangePage, to writer: RPCWriter<Kv_V1_WatchResponse>) async throws {
+    private func send(_ page: ChangePage, to task: TaskCall) async throws {
         defer { page.charge?.end() }
         var message = Kv_V1_WatchResponse()
         var bytes = 0
         for event in page.events {
             if bytes > 0, bytes + event.pageBytes > settings.scanMessageBytes {
                 message.hasMore_p = true
-                try await writer.write(message)
+                try await task.write(message)
                 (message, bytes) = (Kv_V1_WatchResponse(), 0)
             }
             message.events.append(Kv_V1_WatchResponse.Event(event))
@@ -62,7 +52,7 @@ extension GRPCServerContext {
         }
         message.position = page.position.text
         message.hasMore_p = page.hasMore
-        try await writer.write(message)
+        try await task.write(message)
     }
 }
 

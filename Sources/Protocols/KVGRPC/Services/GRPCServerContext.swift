@@ -7,8 +7,9 @@ import KVService
 import KVTelemetry
 import Logging
 import NIOCore
+import NIOHPACK
 
-/// Runs calls with their client's permissions, and converts failures to gRPC errors.
+/// The objects that all calls of a listener share; it also ends and records the calls.
 ///
 /// Thread-safe. A call stays on its connection's event loop.
 final class GRPCServerContext: Sendable {
@@ -24,6 +25,7 @@ final class GRPCServerContext: Sendable {
     /// The budget for partly received messages, shared by all clients.
     let unfinished: ByteBudget
     let wholeValues = WholeValues()
+    let health: HealthService
 
     init(
         _ service: any KeyValueService,
@@ -40,6 +42,7 @@ final class GRPCServerContext: Sendable {
         unread = ByteBudget(bytesMax: settings.unreadBytesMax, partOf: settings.replies?.unread ?? settings.buffers)
         unfinished = ByteBudget(bytesMax: settings.unfinishedBytesMax, partOf: settings.buffers)
         reader = RequestReader(limits: service.requestLimits)
+        health = HealthService(service, settings)
     }
 
     /// An empty batch whose writes may store long strings.
@@ -47,159 +50,6 @@ final class GRPCServerContext: Sendable {
         var batch = RequestBatch()
         batch.strings = StringPolicy(reader.limits.strings, featureLevel: service.featureLevel)
         return batch
-    }
-
-    // MARK: Calls with one answer
-
-    func serve<Answer: Sendable>(
-        _ method: GRPCMethod,
-        _ metadata: Metadata,
-        _ context: ServerContext,
-        _ body: (OneCall) async throws(GRPCFailure) -> Answer
-    ) async -> ServerResponse<Answer> {
-        let started = NIODeadline.now()
-        let given = metadata.givenRequestID
-        let requestID = given ?? RequestID.make()
-        do throws(GRPCFailure) {
-            let call = try begin(method, metadata, context, requestID, started)
-            defer { if !method.isOpen { slowCalls(of: call.session).note(method.rawValue, since: started) } }
-            let answer = try await body(call)
-            finish(method, requestID, nil, since: started)
-            return ServerResponse(message: answer, metadata: Self.echo(given))
-        } catch {
-            let failure = await addressed(error)
-            finish(method, requestID, failure, since: started)
-            return ServerResponse(error: failure.rpcError(requestID: requestID))
-        }
-    }
-
-    /// Runs a call with a stream of responses.
-    ///
-    /// An unauthorized client is refused before the call is accepted.
-    func stream<Answer: Sendable>(
-        _ method: GRPCMethod,
-        _ metadata: Metadata,
-        _ context: ServerContext,
-        _ body: @escaping @Sendable (OneCall, RPCWriter<Answer>) async throws -> Void
-    ) async -> StreamingServerResponse<Answer> {
-        let started = NIODeadline.now()
-        let given = metadata.givenRequestID
-        let requestID = given ?? RequestID.make()
-        do throws(GRPCFailure) {
-            let call = try begin(method, metadata, context, requestID, started)
-            return StreamingServerResponse(metadata: Self.echo(given)) { [self] writer in
-                do {
-                    try await body(call, writer)
-                    finish(method, requestID, nil, since: started)
-                    return [:]
-                } catch let error as GRPCFailure {
-                    let failure = await addressed(error)
-                    finish(method, requestID, failure, since: started)
-                    throw failure.rpcError(requestID: requestID)
-                } catch {
-                    // The client disconnected or sent a malformed message.
-                    finish(method, requestID, call.endedEarly, since: started)
-                    throw error
-                }
-            }
-        } catch {
-            finish(method, requestID, error, since: started)
-            return StreamingServerResponse(error: error.rpcError(requestID: requestID))
-        }
-    }
-
-    /// Runs a call that submits one request and waits for its answer.
-    ///
-    /// `upload` may store the message's value ahead of the request.
-    func serveOne<Message, Answer: Sendable>(
-        _ method: GRPCMethod,
-        _ request: ServerRequest<Message>,
-        _ context: ServerContext,
-        _ add: (Message, inout RequestBatch, _ tag: UInt64) throws(GRPCFailure) -> Asked,
-        upload: ((inout Message, inout RequestBatch, OneCall) async throws -> ValueUpload?)? = nil,
-        _ make: @escaping @Sendable (borrowing Reply, Asked) throws(GRPCFailure) -> Answer
-    ) async -> ServerResponse<Answer> {
-        await serve(method, request.metadata, context) { call throws(GRPCFailure) in
-            var batch = makeBatch()
-            batch.redirects = try call.redirects
-            let safety = try call.safety
-            var (message, uploaded) = (request.message, ValueUpload?.none)
-            do { uploaded = try await upload?(&message, &batch, call) } catch {
-                throw error as? GRPCFailure
-                    ?? GRPCFailure(error as? ServiceError ?? ServiceError(.internalError, "\(error)"))
-            }
-            defer { withExtendedLifetime(uploaded) {} }
-            let asked = try add(message, &batch, 0)
-            if safety != .none {
-                guard asked.isWrite else {
-                    throw .badRequest("sessions and idempotency-key are only allowed for writes")
-                }
-                safety.apply(to: &batch, of: call.session.name)
-            }
-            let sink = AnswerSink<Answer>(asked, call.session, wholeValues, make)
-            call.session.submit(batch, to: sink)
-            // The sink holds the memory reservation for the answer.
-            defer { withExtendedLifetime(sink) {} }
-            return try await wait(for: sink, call)
-        }
-    }
-
-    /// Waits for the answer until the client's deadline.
-    ///
-    /// A disconnect does not end the wait, because every submitted request finishes in bounded time.
-    func wait<Answer: Sendable>(
-        for sink: AnswerSink<Answer>,
-        _ call: OneCall
-    ) async throws(GRPCFailure) -> Answer {
-        guard let deadline = call.deadline else { return try await sink.answer().get() }
-        let isWrite = call.method.isWrite
-        return try await withRPCCancellationHandler {
-            await sink.answer()
-        } onCancelRPC: {
-            if NIODeadline.now() >= deadline { sink.end(.failure(.deadline(isWrite: isWrite))) }
-        }.get()
-    }
-
-    // MARK: Authentication
-
-    private func begin(
-        _ method: GRPCMethod,
-        _ metadata: Metadata,
-        _ context: ServerContext,
-        _ requestID: String,
-        _ started: NIODeadline
-    ) throws(GRPCFailure) -> OneCall {
-        let session =
-            Gatekeeper.admitted
-            ?? ClientSession(
-                service,
-                authenticator?.control,
-                isForOneRequest: true,
-                connection: GRPCConnection.peer(context.remotePeer)
-            )
-        if let authenticator, authenticator.control.isRequired, !method.isOpen, Gatekeeper.admitted == nil {
-            // Login became required after `Gatekeeper` admitted the call.
-            throw GRPCFailure(Gatekeeper.isMissing)
-        }
-        return OneCall(
-            method: method,
-            session: session,
-            requestID: requestID,
-            deadline: metadata.grpcTimeout?.end(from: started),
-            metadata: metadata
-        )
-    }
-
-    /// Records and answers a call that was refused before its message was read.
-    func refused(
-        _ method: GRPCMethod,
-        _ metadata: Metadata,
-        _ failure: GRPCFailure,
-        since started: NIODeadline
-    ) -> RPCError {
-        let requestID = metadata.givenRequestID ?? RequestID.make()
-        finish(method, requestID, failure, since: started)
-        return failure.rpcError(requestID: requestID)
     }
 
     // MARK: After a call
@@ -223,8 +73,25 @@ final class GRPCServerContext: Sendable {
         SlowCalls(session: session, limits: settings.live)
     }
 
+    /// Records a call and sends its status; `failure` is nil if the call succeeded.
+    func end(_ call: OneCall, on stream: CallStream, _ failure: GRPCFailure?) {
+        guard let failure else {
+            record(call.method, call.headers.requestID ?? RequestID.make(), nil, since: call.startedAt)
+            return stream.finish(.good)
+        }
+        let requestID = call.headers.requestID ?? RequestID.make()
+        record(call.method, requestID, failure, since: call.startedAt)
+        stream.finish(HPACKHeaders(failure.rpcError(requestID: requestID)))
+    }
+
+    /// Ends a duplex call. If its input was unreadable, the client is told why, and the call counts as ended early.
+    func end(_ call: OneCall, on stream: CallStream, thrown error: (any Error)?) {
+        if let unreadable = error as? RPCError { stream.finish(HPACKHeaders(unreadable)) }
+        end(call, on: stream, error.map { $0 as? GRPCFailure ?? call.endedEarly })
+    }
+
     /// Records a finished call in the metrics and, if noteworthy, in the log.
-    func finish(
+    private func record(
         _ method: GRPCMethod,
         _ requestID: @autoclosure () -> String,
         _ failure: GRPCFailure?,
@@ -253,6 +120,4 @@ final class GRPCServerContext: Sendable {
             logger.debug("call", metadata: metadata)
         }
     }
-
-    private static func echo(_ given: String?) -> Metadata { given.map { ["x-request-id": .string($0)] } ?? [:] }
 }

@@ -1,5 +1,4 @@
 import FoundationEssentials
-import GRPCCore
 import KVListening
 import KVRequests
 import NIOCore
@@ -42,11 +41,8 @@ struct Listing: Sendable {
     }
 
     /// Sends all pages.
-    func run(
-        _ call: OneCall,
-        _ writer: RPCWriter<Kv_V1_ScanResponse>,
-        isOver: @Sendable () -> Bool
-    ) async throws {
+    func run(_ task: TaskCall) async throws {
+        let call = task.call
         var (scan, left) = (scan, left)
         var position: ChangePosition?
         do throws(ServiceError) {
@@ -68,8 +64,8 @@ struct Listing: Sendable {
             } catch {
                 throw GRPCFailure(error)
             }
-            if isOver() { throw call.endedEarly }
-            try await send(page.rows, position.take(), writer)
+            if task.isCancelled { throw call.endedEarly }
+            try await send(page.rows, position.take(), task)
             page.charge?.end()
             if let wanted = left {
                 left = wanted - min(wanted, UInt64(page.rows.count))
@@ -80,11 +76,7 @@ struct Listing: Sendable {
         }
     }
 
-    private func send(
-        _ rows: [ScanPage.Row],
-        _ position: ChangePosition?,
-        _ writer: RPCWriter<Kv_V1_ScanResponse>
-    ) async throws {
+    private func send(_ rows: [ScanPage.Row], _ position: ChangePosition?, _ task: TaskCall) async throws {
         var message = Kv_V1_ScanResponse()
         message.position = position?.text ?? ""
         var bytes = 0
@@ -99,9 +91,15 @@ struct Listing: Sendable {
             message.rows.append(sent)
             bytes += row.key.count + row.value.count + 32
             guard bytes >= messageBytes else { continue }
-            try await writer.write(message)
+            try await task.write(message)
             (message, bytes) = (Kv_V1_ScanResponse(), 0)
         }
-        if !message.rows.isEmpty || !message.position.isEmpty { try await writer.write(message) }
+        if !message.rows.isEmpty || !message.position.isEmpty { try await task.write(message) }
+    }
+}
+
+extension GRPCServerContext {
+    func scan(_ request: Kv_V1_ScanRequest, _ task: TaskCall) async throws {
+        try await Listing(request, reader, settings).run(task)
     }
 }

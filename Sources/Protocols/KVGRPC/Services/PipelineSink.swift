@@ -6,11 +6,11 @@ import Synchronization
 
 /// Tracks a pipeline's requests in flight, and the answers that have not been sent yet.
 ///
-/// At most `countMax` of these may exist in total, so the task that reads the stream must call `room(orWake:)` before
-/// it submits requests. The task that writes to the stream takes all available answers together. Either task can ask to
-/// be woken when it has work again.
+/// At most `countMax` of these may exist in total, so the stream's reader must call `room(orWake:)` before it submits
+/// requests. The stream's writer takes all available answers together. Either side can ask to be woken when it has
+/// work again.
 ///
-/// Replies may arrive on any thread. Both tasks must run on one event loop, because the writer submits the writes that
+/// Replies may arrive on any thread. Both sides must run on one event loop, because the writer submits the writes that
 /// have waited, and the reader's must not overtake them.
 final class PipelineSink: ReplySink, Requester {
     /// Called once, on any thread, when the waiting side should try again.
@@ -113,16 +113,6 @@ final class PipelineSink: ReplySink, Requester {
             if room > 0, held == 0 || (held < bytesMax && !input.isHalfUsed) { return room }
             state.reader = wake
             return nil
-        }
-    }
-
-    /// Waits for room and returns how many requests may be submitted, or 0 if reading should end.
-    func room() async -> Int {
-        while true {
-            if let room = room(orWake: nil) { return room }
-            await withCheckedContinuation { continuation in
-                if room(orWake: { continuation.resume() }) != nil { continuation.resume() }
-            }
         }
     }
 
@@ -323,26 +313,5 @@ final class PipelineSink: ReplySink, Requester {
             }
         }
         if !batch.items.isEmpty { slowCalls.session.submit(batch, to: self) }
-    }
-
-    /// Waits for answers and takes all available ones; returns nil at the end.
-    /// - Throws: the cause of an early end, after all answers were taken.
-    func answers() async throws -> [Kv_V1_PipelineResponse.Answer]? {
-        while true {
-            var ready = ready(orWake: nil)
-            if case .none = ready {
-                await withCheckedContinuation { continuation in
-                    ready = self.ready { continuation.resume() }
-                    if case .none = ready { return }
-                    continuation.resume()
-                }
-            }
-            switch ready {
-            case .answers(let answers): return answers
-            case .over(let failure?): throw failure
-            case .over(nil): return nil
-            case .none: continue
-            }
-        }
     }
 }

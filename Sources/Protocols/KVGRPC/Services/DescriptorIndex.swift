@@ -1,50 +1,7 @@
 import FoundationEssentials
 import GRPCCore
-import GRPCProtobuf
 import KVBase
 import SwiftProtobuf
-
-/// Implements gRPC server reflection from the compiled proto descriptors.
-final class ReflectionService: RegistrableRPCService, Grpc_Reflection_V1_ServerReflection.ServiceProtocol {
-    /// The service's older name, which some tools still use.
-    ///
-    /// Its messages are the same.
-    private static let olderService = "grpc.reflection.v1alpha.ServerReflection"
-
-    private let server: GRPCServerContext
-    private let index: DescriptorIndex
-
-    init(_ server: GRPCServerContext) {
-        self.server = server
-        index = DescriptorIndex(Base64.decode(servedDescriptors) ?? [])
-    }
-
-    func registerMethods<Transport: ServerTransport>(with router: inout RPCRouter<Transport>) {
-        let service = Grpc_Reflection_V1_ServerReflection.descriptor.fullyQualifiedService
-        for name in [service, Self.olderService] {
-            router.registerHandler(
-                forMethod: MethodDescriptor(fullyQualifiedService: name, method: GRPCMethod.reflection.rawValue),
-                deserializer: ProtobufDeserializer<Grpc_Reflection_V1_ServerReflectionRequest>(),
-                serializer: ProtobufSerializer<Grpc_Reflection_V1_ServerReflectionResponse>(),
-                handler: { [self] request, context in
-                    try await serverReflectionInfo(request: request, context: context)
-                }
-            )
-        }
-    }
-
-    func serverReflectionInfo(
-        request: StreamingServerRequest<Grpc_Reflection_V1_ServerReflectionRequest>,
-        context: ServerContext
-    ) async throws -> StreamingServerResponse<Grpc_Reflection_V1_ServerReflectionResponse> {
-        await server.stream(.reflection, request.metadata, context) { [index] call, writer in
-            for try await message in request.messages {
-                if context.cancellation.isCancelled { throw call.endedEarly }
-                try await writer.write(index.answer(message))
-            }
-        }
-    }
-}
 
 /// The descriptors of all served files, indexed by file name and by symbol.
 struct DescriptorIndex: Sendable {
@@ -52,6 +9,8 @@ struct DescriptorIndex: Sendable {
         var bytes: Data
         var dependencies: [String]
     }
+
+    static let served = DescriptorIndex(Base64.decode(servedDescriptors) ?? [])
 
     private(set) var services: [String] = []
     private var files: [String: File] = [:]

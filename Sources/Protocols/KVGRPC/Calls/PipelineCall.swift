@@ -1,24 +1,21 @@
 import GRPCCore
-import GRPCProtobuf
 import KVAccess
 import KVListening
 import KVRequests
-import KVTelemetry
 import NIOCore
 import NIOHPACK
 
 /// Runs a Pipeline call on its connection's event loop, without tasks.
 ///
-/// Answers from the same turn of the loop share a message. This is the fast path for
-/// `GRPCServerContext.run(pipeline:)`; both use `PipelineInput` and `PipelineSink`.
+/// Answers from the same turn of the loop share a message.
 ///
 /// SENDABLE: used only on the connection's event loop.
-final class PlainPipeline: CallHandler, @unchecked Sendable {
+final class PipelineCall: CallHandler, @unchecked Sendable {
     private let server: GRPCServerContext
     private let eventLoop: any EventLoop
     private let sink: PipelineSink
     private var input: PipelineInput
-    private let requestID = RequestID.make()
+    private let call: OneCall
     private let stream: CallStream
     /// Requests that have not been submitted yet because too many are in flight.
     private var waiting: ArraySlice<Kv_V1_PipelineRequest.Call> = []
@@ -30,16 +27,20 @@ final class PlainPipeline: CallHandler, @unchecked Sendable {
     /// Whether the last message sent has not been fully written to the socket yet.
     private var isMessageUnread = false
     private var isFinished = false
+    private var expiry: Scheduled<Void>?
 
-    init(_ server: GRPCServerContext, _ session: ClientSession, _ stream: CallStream) {
-        (self.server, self.stream, eventLoop) = (server, stream, stream.connection.eventLoop)
-        sink = server.makePipelineSink(for: session)
-        input = PipelineInput(server.reader, session, into: sink, redirects: false)
+    init(_ call: OneCall, _ stream: CallStream, _ server: GRPCServerContext) {
+        (self.call, self.stream, self.server, eventLoop) = (call, stream, server, stream.connection.eventLoop)
+        sink = server.makePipelineSink(for: call.session)
+        var redirects = false
+        do { redirects = try call.headers.redirects } catch { sink.stop(error) }
+        input = PipelineInput(server.reader, call.session, into: sink, redirects: redirects)
     }
 
     func start() {
         stream.handler = self
-        stream.send(headers: .answered)
+        stream.send(headers: call.responseHeaders)
+        expiry = call.scheduleExpiry(on: eventLoop) { [self] in sink.stop(call.endedEarly) }
         writeOn()
     }
 
@@ -50,10 +51,10 @@ final class PlainPipeline: CallHandler, @unchecked Sendable {
     func outputDrained() { if exchange(&isMessageUnread, with: false) { writeNext() } }
 
     /// Ends the call early, after answering the requests in flight.
-    func serverIsStopping() { sink.stop(GRPCFailure.endedEarly) }
+    func serverIsStopping() { sink.stop(call.endedEarly) }
 
     func callWasCut() {
-        sink.stop(GRPCFailure.endedEarly)
+        sink.stop(call.endedEarly)
         outputDrained()
     }
 
@@ -66,8 +67,7 @@ final class PlainPipeline: CallHandler, @unchecked Sendable {
                 if waiting.isEmpty {
                     switch try stream.nextInput() {
                     case .message(let bytes):
-                        let deserializer = ProtobufDeserializer<Kv_V1_PipelineRequest>()
-                        waiting = try deserializer.deserialize([UInt8](buffer: bytes)).calls[...]
+                        waiting = try Kv_V1_PipelineRequest(input: bytes).calls[...]
                         sink.messageBegan()
                         continue
                     case .awaited: return
@@ -116,22 +116,18 @@ final class PlainPipeline: CallHandler, @unchecked Sendable {
             isWriting = false
             return writeOn()
         }
-        if let bytes: [UInt8] = try? message.serializedBytes(), stream.send(message: bytes) {
-            isMessageUnread = stream.unreadBytes > 0 && !stream.hasEnded
-            if isMessageUnread { return }
-        } else {
-            leaving = []
-            sink.stop(GRPCFailure.endedEarly)
+        guard let bytes: [UInt8] = try? message.serializedBytes(), stream.send(message: bytes) else {
+            sink.stop(call.endedEarly)
+            sink.abandon()
+            return finish(call.endedEarly)
         }
-        writeNext()
+        isMessageUnread = stream.unreadBytes > 0 && !stream.hasEnded
+        if !isMessageUnread { writeNext() }
     }
 
     private func finish(_ error: (any Error)?) {
-        (isFinished, waiting) = (true, [])
-        // A disconnected client or a malformed message counts as an early end.
-        let failure = error.map { $0 as? GRPCFailure ?? .endedEarly }
-        server.finish(.pipeline, requestID, failure, since: stream.startedAt)
-        let status = error as? RPCError ?? failure?.rpcError(requestID: requestID)
-        stream.finish(status.map { HPACKHeaders($0) } ?? .good)
+        (isFinished, waiting, leaving) = (true, [], [])
+        expiry.take()?.cancel()
+        server.end(call, on: stream, thrown: error)
     }
 }

@@ -1,0 +1,13 @@
+import GRPCCore
+import NIOCore
+import SwiftProtobuf
+
+extension Message {
+    /// Decodes a request message.
+    @inline(__always)
+    init(input bytes: ByteBuffer) throws(RPCError) {
+        do { try self.init(serializedBytes: [UInt8](buffer: bytes)) } catch {
+            throw RPCError(code: .invalidArgument, message: "Can't deserialize to message of type \(Self.self).")
+        }
+    }
+}
