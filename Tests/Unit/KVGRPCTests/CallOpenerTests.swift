@@ -153,9 +153,13 @@ private typealias Empty = Google_Protobuf_Empty
         _ = state.apply(.enable(true))
         control.update(state)
         // The delay lets a call's input arrive during its login.
-        return Authenticator(control, hasher: PlainHasher(), key: [1], now: { 0 }) { job in
-            DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(20), execute: job)
-        }
+        return Authenticator(
+            control,
+            hasher: PlainHasher(),
+            key: [1],
+            now: { 0 },
+            pool: { DispatchQueue.global().asyncAfter(deadline: .now() + .milliseconds(20), execute: $0) }
+        )
     }
 
     private static func basic(_ text: String) -> Metadata {

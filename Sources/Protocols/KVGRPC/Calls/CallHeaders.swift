@@ -3,7 +3,7 @@ import KVRequests
 import KVTelemetry
 import NIOHPACK
 
-/// The request headers that affect a call. Handlers see no others.
+/// The request headers that affect a call; handlers see no others.
 ///
 /// If a header is repeated, its first value counts.
 struct CallHeaders: Sendable {

@@ -57,7 +57,9 @@ struct CallOpener: Sendable {
         }
     }
 
-    /// Verifies credentials that are not cached. The stream has no handler meanwhile, and keeps its input.
+    /// Verifies credentials that are not cached.
+    ///
+    /// The stream has no handler meanwhile, and keeps its input.
     private func logIn(_ call: OneCall, on stream: CallStream, _ authenticator: Authenticator) {
         let address = stream.connection.channel.remoteAddress?.ipAddress ?? "unknown"
         let (field, waiting) = (call.headers.authorization, NIOLoopBound(stream, eventLoop: connections.loop))

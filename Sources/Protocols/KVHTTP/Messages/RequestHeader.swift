@@ -1,7 +1,7 @@
 import HTTPTypes
 import Hummingbird
 
-/// The request headers that the server reads. All others are ignored.
+/// The request headers that the server reads; all others are ignored.
 ///
 /// `Responder` removes the other headers before any handler runs, so a handler's new header needs a case here.
 /// `PlainRequest` must then say whether a request with that header can take the fast path.
