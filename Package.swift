@@ -247,8 +247,8 @@ let tree: [[Module]] = [
             "KVGRPC",
             .library,
             [
-                "KVAccess", "KVBase", "KVListening", "KVRequests", "KVService", "KVTelemetry", "GRPCCore",
-                "GRPCProtobuf", "Logging", "NIOCore", "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
+                "KVAccess", "KVBase", "KVListening", "KVRequests", "KVService", "KVTelemetry", "Logging", "NIOCore",
+                "NIOHPACK", "NIOHTTP2", "NIOPosix", "SwiftProtobuf",
             ]
         ),
         Module(
@@ -256,8 +256,8 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAccess", "KVAdminModel", "KVBase", "KVDigest", "KVEtcd", "KVEtcdSnapshot", "KVGRPC", "KVJSON",
-                "KVListening", "KVRequests", "KVService", "KVTelemetry", "DequeModule", "GRPCCore", "Logging",
-                "NIOCore", "NIOHPACK", "NIOHTTP1", "SwiftProtobuf",
+                "KVListening", "KVRequests", "KVService", "KVTelemetry", "DequeModule", "Logging", "NIOCore",
+                "NIOHPACK", "NIOHTTP1", "SwiftProtobuf",
             ]
         ),
         Module(

@@ -1,4 +1,3 @@
-import GRPCCore
 import KVEtcd
 import KVGRPC
 import KVTelemetry
@@ -19,7 +18,7 @@ struct EtcdMetrics: Sendable {
 
     func countSnapshot(bytes: Int) { registry.counter(.etcdSnapshotBytesTotal).add(UInt64(bytes)) }
 
-    func record(_ method: EtcdMethod, _ code: Status.Code, nanoseconds: UInt64) {
+    func record(_ method: EtcdMethod, _ code: GRPCStatus.Code, nanoseconds: UInt64) {
         calls.record(method: method.number, code, nanoseconds: nanoseconds) { (method.name, method.path) }
     }
 

@@ -1,4 +1,3 @@
-package import GRPCCore
 package import KVTelemetry
 import Synchronization
 
@@ -20,7 +19,7 @@ package final class CallMetrics: Sendable {
     /// `method` is any number that identifies the method; `labels` is called only for a new series.
     package func record(
         method: Int,
-        _ code: Status.Code,
+        _ code: GRPCStatus.Code,
         nanoseconds: UInt64,
         labels: () -> (name: String, path: String)
     ) {
@@ -41,7 +40,7 @@ package final class CallMetrics: Sendable {
     }
 
     /// Converts a status code to its gRPC name, such as INVALID_ARGUMENT for `invalidArgument`.
-    private static func label(_ code: Status.Code) -> String {
+    private static func label(_ code: GRPCStatus.Code) -> String {
         "\(code)".reduce(into: "") { text, character in
             if character.isUppercase { text.append("_") }
             text.append(character.uppercased())

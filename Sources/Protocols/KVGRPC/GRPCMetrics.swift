@@ -1,4 +1,3 @@
-import GRPCCore
 import KVRequests
 import KVTelemetry
 
@@ -40,7 +39,7 @@ final class GRPCMetrics: Sendable {
     /// Counts a call; `failure` is nil if it succeeded.
     func record(_ method: GRPCMethod, _ failure: GRPCFailure?, nanoseconds: UInt64) {
         guard registry.countsRequests else { return }
-        let code = failure.map { Status.Code($0.code) } ?? .ok
+        let code = failure?.code ?? .ok
         calls.record(method: method.hashValue, code, nanoseconds: nanoseconds) { (method.rawValue, method.path) }
         if let failure { reject(failure) }
     }
@@ -90,7 +89,7 @@ enum GRPCMethod: String, CaseIterable {
     case watch = "Watch"
     case reflection = "ServerReflectionInfo"
 
-    /// Reflection also has an older name, which some tools still use. Its messages are the same.
+    /// The served paths, including reflection's older one, which some tools still use.
     static let byPath = Dictionary(
         uniqueKeysWithValues: allCases.map { ($0.path, $0) }
             + [("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", .reflection)]

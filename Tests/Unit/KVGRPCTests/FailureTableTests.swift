@@ -2,6 +2,7 @@ import GRPCCore
 import GRPCProtobuf
 import KVBase
 import KVRequests
+import NIOHPACK
 import Testing
 
 @testable import KVGRPC
@@ -48,10 +49,12 @@ import Testing
         let row = try #require(Self.rows[code], "no row for \(code.rawValue)")
         var failure = GRPCFailure(ServiceError(code, "why", leader: NodeID(3)))
         failure.leaderAddress = "10.0.0.3:9080"
-        let error = failure.rpcError(requestID: "r")
-        #expect(error.code == row.code)
-        #expect(error.message == "why")
-        let status = try #require(try error.unpackGoogleRPCStatus())
+        let trailers = failure.trailers(requestID: "r")
+        #expect(trailers["grpc-status"] == [String(row.code.rawValue)])
+        #expect(trailers["grpc-message"] == ["why"])
+        let details = try #require(trailers.first(name: "grpc-status-details-bin").flatMap { Base64.decode($0) })
+        let status = try GoogleRPCStatus(serializedBytes: details)
+        #expect(status.message == "why")
         #expect(status.code == row.code)
         let info = try #require(status.details.compactMap(\.errorInfo).first)
         #expect(info.reason == code.rawValue.uppercased())
@@ -75,6 +78,12 @@ import Testing
         #expect(error.retryable == row.isRetryable)
         #expect(error.retryAfterMilliseconds == (row.waits ? 1_000 : 0))
         #expect(error.leader.node == 3)
+    }
+
+    @Test(arguments: 0...16)
+    func `a status code has gRPC's number and name`(number: Int) throws {
+        let (ours, theirs) = (try #require(GRPCStatus.Code(rawValue: number)), Status.Code(rawValue: number))
+        #expect("\(ours)" == theirs?.description)
     }
 
     @Test func `an error that this version does not know is one of the server`() {

@@ -1,4 +1,3 @@
-import GRPCCore
 import KVGRPC
 import NIOCore
 import NIOHPACK

@@ -1,5 +1,4 @@
 import FoundationEssentials
-import GRPCCore
 import KVAccess
 import KVEtcd
 import KVGRPC
@@ -201,7 +200,7 @@ final class EtcdCall: CallHandler, @unchecked Sendable {
         line.end(error)
     }
 
-    private func close(_ code: Status.Code) {
+    private func close(_ code: GRPCStatus.Code) {
         (hasEnded, longResponse, tokenHold) = (true, nil, nil)
         let nanoseconds = UInt64(max(0, (NIODeadline.now() - line.startedAt).nanoseconds))
         server.metrics.record(method, code, nanoseconds: nanoseconds)

@@ -1,5 +1,5 @@
-import GRPCCore
 import KVEtcd
+import KVGRPC
 import KVJSON
 import NIOCore
 import NIOHTTP1

@@ -1,15 +1,15 @@
-import GRPCCore
 import KVEtcd
+import KVGRPC
 import KVRequests
 
 /// The status of a failed call.
 ///
 /// Clients compare etcd's texts as strings; kv's own texts start with `kv:`.
 struct EtcdError: Error, Equatable {
-    let code: Status.Code
+    let code: GRPCStatus.Code
     let message: String
 
-    init(_ code: Status.Code, _ message: String) { (self.code, self.message) = (code, message) }
+    init(_ code: GRPCStatus.Code, _ message: String) { (self.code, self.message) = (code, message) }
 
     static let noLeader = EtcdError(.unavailable, "etcdserver: no leader")
     static let timedOut = EtcdError(.unavailable, "etcdserver: request timed out")
@@ -36,9 +36,9 @@ struct EtcdError: Error, Equatable {
         switch error {
         case let error as EtcdError: self = error
         case EtcdFailure.refused(let refusal), let refusal as EtcdRefusal:
-            self.init(Status.Code(rawValue: refusal.statusCode) ?? .unknown, refusal.message)
+            self.init(GRPCStatus.Code(rawValue: refusal.statusCode) ?? .unknown, refusal.message)
         case EtcdFailure.failed(let error), let error as ServiceError: self = Self.converting(error)
-        case let error as RPCError: self.init(Status.Code(error.code), error.message)
+        case let error as GRPCStatus: self.init(error.code, error.message)
         default: self = .malformed
         }
     }

@@ -1,4 +1,3 @@
-import GRPCCore
 import KVAccess
 import KVListening
 import KVRequests

@@ -1,5 +1,4 @@
 import FoundationEssentials
-import GRPCCore
 import KVAccess
 import KVBase
 import KVRequests
@@ -45,7 +44,7 @@ final class RequestCall: CallHandler, ReplySink, Requester, @unchecked Sendable 
         } catch let failure as GRPCFailure {
             finish(.failure(failure))
         } catch {
-            stream.finish(HPACKHeaders(error as? RPCError ?? RPCError(code: .internalError, message: "\(error)")))
+            stream.finish(HPACKHeaders(error as? GRPCStatus ?? GRPCStatus(code: .internalError, message: "\(error)")))
         }
     }
 

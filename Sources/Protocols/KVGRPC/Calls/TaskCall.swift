@@ -1,4 +1,3 @@
-import GRPCCore
 import NIOCore
 import NIOHPACK
 import SwiftProtobuf
@@ -17,7 +16,7 @@ final class TaskCall: CallHandler, @unchecked Sendable {
     private let stream: CallStream
     private let opener: CallOpener
     private let eventLoop: any EventLoop
-    private let decode: (ByteBuffer) throws(RPCError) -> Body
+    private let decode: (ByteBuffer) throws(GRPCStatus) -> Body
     private let cancelled = Atomic(false)
     private var onCancel: (@Sendable () -> Void)?
     private var writer: CheckedContinuation<Void, any Error>?
@@ -27,7 +26,7 @@ final class TaskCall: CallHandler, @unchecked Sendable {
         _ call: OneCall,
         _ stream: CallStream,
         _ opener: CallOpener,
-        decode: @escaping (ByteBuffer) throws(RPCError) -> Body
+        decode: @escaping (ByteBuffer) throws(GRPCStatus) -> Body
     ) {
         (self.call, self.stream, self.opener, self.decode) = (call, stream, opener, decode)
         eventLoop = stream.connection.eventLoop
@@ -40,7 +39,7 @@ final class TaskCall: CallHandler, @unchecked Sendable {
         _ opener: CallOpener,
         answer: @escaping @Sendable (Request, OneCall) async throws -> Response
     ) {
-        self.init(call, stream, opener) { bytes throws(RPCError) in
+        self.init(call, stream, opener) { bytes throws(GRPCStatus) in
             let request = try Request(input: bytes)
             return { try await answer(request, $0.call).serializedBytes() }
         }
@@ -53,7 +52,7 @@ final class TaskCall: CallHandler, @unchecked Sendable {
         _ opener: CallOpener,
         send: @escaping @Sendable (Request, TaskCall) async throws -> Void
     ) {
-        self.init(call, stream, opener) { bytes throws(RPCError) in
+        self.init(call, stream, opener) { bytes throws(GRPCStatus) in
             let request = try Request(input: bytes)
             return { task in
                 try await send(request, task)
@@ -67,7 +66,7 @@ final class TaskCall: CallHandler, @unchecked Sendable {
     // MARK: The stream's events
 
     func inputArrived() {
-        do throws(RPCError) {
+        do throws(GRPCStatus) {
             guard let message = try stream.onlyInput() else { return }
             let body = try decode(message)
             if call.method.isStream {

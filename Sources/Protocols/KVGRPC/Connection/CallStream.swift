@@ -1,4 +1,3 @@
-package import GRPCCore
 package import KVRequests
 package import NIOCore
 package import NIOHPACK
@@ -75,7 +74,10 @@ package final class CallStream {
     private static let aheadBytesMax = 64 << 10
     /// A message starts with a compression flag and its length.
     private static let prefixBytes = 5
-    private static let noMessage = RPCError(code: .invalidArgument, message: "the call ended without a request message")
+    private static let noMessage = GRPCStatus(
+        code: .invalidArgument,
+        message: "the call ended without a request message"
+    )
 
     let id: HTTP2StreamID
     let connection: CallTable
@@ -113,7 +115,7 @@ package final class CallStream {
 
     private var limits: CallLimits { connection.limits }
     private var isResumable: Bool { mayBeSilent && limits.hasResumableStreams }
-    private var fullBufferCode: Status.Code { isResumable ? .unavailable : .resourceExhausted }
+    private var fullBufferCode: GRPCStatus.Code { isResumable ? .unavailable : .resourceExhausted }
 
     // MARK: Input
 
@@ -148,18 +150,18 @@ package final class CallStream {
 
     /// Takes the next message.
     /// - Throws: if the rest of the input is unreadable.
-    package func nextInput() throws(RPCError) -> Input {
+    package func nextInput() throws(GRPCStatus) -> Input {
         guard let size = firstMessageBytes, size <= bufferedBytes else {
             guard isInputOver else {
                 awaitInput()
                 return .awaited
             }
             guard bufferedBytes > 0 else { return .ended }
-            throw RPCError(code: .invalidArgument, message: "the call ended in the middle of a message")
+            throw GRPCStatus(code: .invalidArgument, message: "the call ended in the middle of a message")
         }
         guard let message = firstMessage else {
             let text = "a message is compressed, but grpc-encoding names no compression"
-            throw RPCError(code: .internalError, message: text)
+            throw GRPCStatus(code: .internalError, message: text)
         }
         if size == bufferedBytes { received = nil } else { received?.moveReaderIndex(forwardBy: size) }
         awaitedSince = nil
@@ -168,7 +170,7 @@ package final class CallStream {
 
     /// Takes the message of a call that has only one; nil until the client has closed its side.
     /// - Throws: unless the input is exactly one readable message.
-    func onlyInput() throws(RPCError) -> ByteBuffer? {
+    func onlyInput() throws(GRPCStatus) -> ByteBuffer? {
         guard isInputOver || hasSecondMessage else {
             awaitInput()
             return nil
@@ -177,7 +179,7 @@ package final class CallStream {
         guard !hasInput else {
             // If the rest is unreadable, that error is more precise.
             _ = try nextInput()
-            throw RPCError(code: .internalError, message: "Too many messages.")
+            throw GRPCStatus(code: .internalError, message: "Too many messages.")
         }
         return message
     }
@@ -302,13 +304,13 @@ package final class CallStream {
     }
 
     /// Ends the call with a status that does not come from its handler.
-    func refuse(_ code: Status.Code, _ text: String) {
+    func refuse(_ code: GRPCStatus.Code, _ text: String) {
         let handler = handler
         finish(HPACKHeaders(status: code, text))
         handler?.callWasCut()
     }
 
-    func refuseWithoutMessage() { refuse(Status.Code(Self.noMessage.code), Self.noMessage.message) }
+    func refuseWithoutMessage() { refuse(Self.noMessage.code, Self.noMessage.message) }
 
     // MARK: Ending
 

@@ -1,4 +1,3 @@
-package import GRPCCore
 package import NIOHPACK
 
 // The HTTP/2 headers and trailers of gRPC responses.
@@ -10,7 +9,7 @@ extension HPACKHeaders {
     package static let good: HPACKHeaders = ["grpc-status": "0"]
 
     /// The trailers that end a call with this status.
-    package init(status code: Status.Code, _ message: String, _ metadata: Metadata = [:]) {
+    package init(status code: GRPCStatus.Code, _ message: String) {
         self = ["grpc-status": String(code.rawValue)]
         // gRPC requires percent-encoding for everything except printable ASCII.
         let text = message.utf8.reduce(into: "") { text, byte in
@@ -21,11 +20,9 @@ extension HPACKHeaders {
             }
         }
         if !text.isEmpty { add(name: "grpc-message", value: text) }
-        add(metadata)
     }
 
-    /// The trailers that end a call with this error.
-    init(_ error: RPCError) { self.init(status: Status.Code(error.code), error.message, error.metadata) }
+    init(_ status: GRPCStatus) { self.init(status: status.code, status.message) }
 
     /// The complete response that refuses a call with invalid headers; nil if the headers are valid.
     package static func refusal(of headers: HPACKHeaders) -> HPACKHeaders? {
@@ -45,9 +42,5 @@ extension HPACKHeaders {
         var refusal = HPACKHeaders(status: .unimplemented, text)
         refusal.add(name: "grpc-accept-encoding", value: "identity")
         return refusal
-    }
-
-    mutating func add(_ metadata: Metadata) {
-        for (name, value) in metadata { add(name: name.lowercased(), value: value.encoded()) }
     }
 }

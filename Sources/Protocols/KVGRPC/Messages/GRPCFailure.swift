@@ -1,8 +1,5 @@
-import GRPCCore
-import GRPCProtobuf
 import KVBase
 import KVRequests
-import SwiftProtobuf
 
 extension ServiceError {
     static let longValueAdvice = "use HTTP or the Redis protocol for a longer string"
@@ -20,7 +17,7 @@ struct GRPCFailure: Error, Equatable {
     /// The `domain` field of `ErrorInfo`.
     static let domain = "kv"
 
-    var code: RPCError.Code
+    var code: GRPCStatus.Code
     /// The service's error code in capitals, such as `NO_LEADER`.
     var reason: String
     var message: String
@@ -33,7 +30,7 @@ struct GRPCFailure: Error, Equatable {
     /// Additional entries for `ErrorInfo`.
     var metadata: [String: String] = [:]
 
-    init(_ code: RPCError.Code, _ reason: String, _ message: String) {
+    init(_ code: GRPCStatus.Code, _ reason: String, _ message: String) {
         self.code = code
         self.reason = reason
         self.message = message
@@ -77,7 +74,7 @@ struct GRPCFailure: Error, Equatable {
     )
 
     /// A write that may have taken effect maps to `UNKNOWN`, which clients do not retry automatically.
-    private static func status(of code: ServiceError.Code) -> RPCError.Code {
+    private static func status(of code: ServiceError.Code) -> GRPCStatus.Code {
         switch code {
         case .badRequest, .tooLarge, .cursorExpired, .badPosition: .invalidArgument
         case .unauthenticated: .unauthenticated
@@ -96,21 +93,6 @@ struct GRPCFailure: Error, Equatable {
 
     // MARK: Encoding
 
-    /// The error with its details.
-    func rpcError(requestID: String) -> RPCError {
-        var metadata = metadata
-        metadata["retryable"] = isRetryable ? "true" : "false"
-        if let leader { metadata["leader"] = leader.description }
-        var details: [ErrorDetails] = [
-            .errorInfo(reason: reason, domain: Self.domain, metadata: metadata),
-            .requestInfo(requestID: requestID, servingData: ""),
-        ]
-        if waits { details.append(.retryInfo(delay: .milliseconds(Int(Self.retryMilliseconds)))) }
-        // Packing cannot fail, because this Protobuf message has no required fields.
-        if let hint, let packed = try? Google_Protobuf_Any(message: hint) { details.append(.any(packed)) }
-        return RPCError(GoogleRPCStatus(code: code, message: message, details: details))
-    }
-
     /// The error, converted for use in a pipeline response.
     var inPipeline: Kv_V1_Error {
         var error = Kv_V1_Error()
@@ -124,7 +106,7 @@ struct GRPCFailure: Error, Equatable {
         return error
     }
 
-    private var hint: Kv_V1_LeaderHint? {
+    var hint: Kv_V1_LeaderHint? {
         guard let leader else { return nil }
         var hint = Kv_V1_LeaderHint()
         hint.node = UInt64(leader.rawValue)

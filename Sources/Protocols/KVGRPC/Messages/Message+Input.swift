@@ -1,13 +1,12 @@
-import GRPCCore
 import NIOCore
 import SwiftProtobuf
 
 extension Message {
     /// Decodes a request message.
     @inline(__always)
-    init(input bytes: ByteBuffer) throws(RPCError) {
+    init(input bytes: ByteBuffer) throws(GRPCStatus) {
         do { try self.init(serializedBytes: [UInt8](buffer: bytes)) } catch {
-            throw RPCError(code: .invalidArgument, message: "Can't deserialize to message of type \(Self.self).")
+            throw GRPCStatus(code: .invalidArgument, message: "Can't deserialize to message of type \(Self.self).")
         }
     }
 }

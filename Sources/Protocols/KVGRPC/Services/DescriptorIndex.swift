@@ -1,5 +1,4 @@
 import FoundationEssentials
-import GRPCCore
 import KVBase
 import SwiftProtobuf
 
@@ -90,7 +89,7 @@ struct DescriptorIndex: Sendable {
 
     private func refuse(
         _ response: inout Grpc_Reflection_V1_ServerReflectionResponse,
-        _ code: Status.Code,
+        _ code: GRPCStatus.Code,
         _ message: String
     ) {
         response.errorResponse.errorCode = Int32(code.rawValue)

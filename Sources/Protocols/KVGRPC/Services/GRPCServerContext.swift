@@ -1,4 +1,3 @@
-import GRPCCore
 import KVAccess
 import KVBase
 import KVListening
@@ -81,12 +80,14 @@ final class GRPCServerContext: Sendable {
         }
         let requestID = call.headers.requestID ?? RequestID.make()
         record(call.method, requestID, failure, since: call.startedAt)
-        stream.finish(HPACKHeaders(failure.rpcError(requestID: requestID)))
+        stream.finish(failure.trailers(requestID: requestID))
     }
 
-    /// Ends a duplex call. If its input was unreadable, the client is told why, and the call counts as ended early.
+    /// Ends a duplex call.
+    ///
+    /// If its input was unreadable, the client is told why, and the call counts as ended early.
     func end(_ call: OneCall, on stream: CallStream, thrown error: (any Error)?) {
-        if let unreadable = error as? RPCError { stream.finish(HPACKHeaders(unreadable)) }
+        if let unreadable = error as? GRPCStatus { stream.finish(HPACKHeaders(unreadable)) }
         end(call, on: stream, error.map { $0 as? GRPCFailure ?? call.endedEarly })
     }
 

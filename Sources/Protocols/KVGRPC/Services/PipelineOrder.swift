@@ -1,4 +1,3 @@
-import GRPCCore
 import KVBase
 import KVRequests
 

@@ -1,0 +1,26 @@
+/// A gRPC status without details, for a call whose input is unreadable.
+package struct GRPCStatus: Error, Equatable {
+    /// gRPC's status codes; metrics and logs show the names of the cases.
+    package enum Code: Int, Sendable {
+        case ok = 0
+        case cancelled = 1
+        case unknown = 2
+        case invalidArgument = 3
+        case deadlineExceeded = 4
+        case notFound = 5
+        case alreadyExists = 6
+        case permissionDenied = 7
+        case resourceExhausted = 8
+        case failedPrecondition = 9
+        case aborted = 10
+        case outOfRange = 11
+        case unimplemented = 12
+        case internalError = 13
+        case unavailable = 14
+        case dataLoss = 15
+        case unauthenticated = 16
+    }
+
+    package let code: Code
+    package let message: String
+}
