@@ -124,13 +124,14 @@ let tree: [[Module]] = [
     folder(
         "Sources/Base",
         Module("KVBase", .library, ["CCRC32C"] + (sanitizesThreads ? ["CMutexEvents"] : [])),
-        Module("KVConfiguration", .library, ["CLibYAML", "KVBase"]),
+        Module("KVConfiguration", .library, ["CLibYAML", "KVBase", "KVText"]),
         Module("KVDialing", .library, ["NIOCore", "NIOPosix"]),
         Module("KVDigest", .library, ["CDigest"]),
         Module("KVEnvironment", .library),
         Module("KVJSON", .library, ["KVBase"]),
         Module("KVPosix", .library, ["CMemory", "KVBase", "KVEnvironment"]),
         Module("KVTelemetry", .library, ["KVBase", "Logging"]),
+        Module("KVText", .library),
         Module("KVTrust", .library, ["NIOSSL"]),
         Module("KVListening", .library, ["KVTelemetry", "Logging", "NIOCore", "NIOPosix"]),
         Module("KVSockets", .library, ["CEpoll", "KVDialing", "KVListening", "NIOCore", "NIOPosix"])
@@ -308,7 +309,7 @@ let tree: [[Module]] = [
             "KVClient",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVDialing", "KVJSON", "KVRESPReader", "KVTrust", "AsyncHTTPClient",
+                "KVAdminModel", "KVBase", "KVDialing", "KVJSON", "KVRESPReader", "KVText", "KVTrust", "AsyncHTTPClient",
                 "NIOCore", "NIOPosix", "NIOSSL", "SystemPackage",
             ]
         )
@@ -351,9 +352,8 @@ let tree: [[Module]] = [
             [
                 "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVController", "KVEnvironment",
                 "KVEtcd", "KVEtcdSnapshot", "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader",
-                "KVRedisFormat", "KVRequests", "KVRestore", "KVSetup", "KVTrust", "ArgumentParser", "AsyncHTTPClient",
-                "NIOCore",
-                "NIOEmbedded", "NIOSSL", "SystemPackage",
+                "KVRedisFormat", "KVRequests", "KVRestore", "KVSetup", "KVText", "KVTrust", "ArgumentParser",
+                "AsyncHTTPClient", "NIOCore", "NIOEmbedded", "NIOSSL", "SystemPackage",
             ]
         ),
         Module(
@@ -363,8 +363,8 @@ let tree: [[Module]] = [
                 "CMalloc", "KVAccess", "KVAdminHTTP", "KVAdminModel", "KVArchive", "KVBase", "KVConfiguration",
                 "KVEnvironment", "KVEtcd", "KVEtcdServer", "KVGRPC", "KVHTTP", "KVJSON", "KVListening", "KVNode",
                 "KVNodeCore", "KVOperations", "KVPeer", "KVPosix", "KVRESP", "KVRedisCommands", "KVReplication",
-                "KVRequests", "KVRouting", "KVService", "KVSockets", "KVTLS", "KVTelemetry", "KVTransport", "KVTrust",
-                "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
+                "KVRequests", "KVRouting", "KVService", "KVSockets", "KVTLS", "KVTelemetry", "KVText", "KVTransport",
+                "KVTrust", "ArgumentParser", "AsyncHTTPClient", "Logging", "NIOCore", "NIOHTTP1", "NIOPosix", "NIOSSL",
                 "ServiceLifecycle", "UnixSignals",
             ]
         ),
@@ -585,6 +585,7 @@ let tree: [[Module]] = [
             ]
         ),
         Module("KVTelemetryTests", .test, ["KVBase", "KVTelemetry", "KVTestSupport", "Logging"]),
+        Module("KVTextTests", .test, ["KVText"]),
         Module("LayeringTests", .test, ["KVTestSupport"]),
         Module(
             "ReferenceTests",

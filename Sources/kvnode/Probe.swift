@@ -29,7 +29,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
         case .handOver:
             // Waits even if the handover fails, so that clients have moved away before the node stops.
             defer { sleep(Self.forgetSeconds) }
-            let proof = credentials.flatMap(Self.authorization)
+            let proof = try credentials.flatMap(Self.authorization)
             do {
                 try Self.expectSuccess(
                     Self.exchange("POST", "/admin/v1/leadership", body: "{}", proof, at: address, isSecure)
@@ -46,7 +46,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
     /// Builds an Authorization header value from the file's first line, which holds `name:password` or a token.
     ///
     /// Returns nil if the file is unreadable or that line is empty.
-    static func authorization(inFile path: String) -> String? {
+    static func authorization(inFile path: String) throws(StartError) -> String? {
         // If the file is unreadable, send the probe without credentials. The node's error will say if they are
         // required.
         guard let file = fopen(path, "r") else { return nil }
@@ -55,7 +55,7 @@ enum Probe: String, CaseIterable, ExpressibleByArgument, Decodable {
         var bytes = [UInt8](repeating: 0, count: credentialBytesMax)
         let count = fread(&bytes, 1, credentialBytesMax, file)
         bytes.removeLast(credentialBytesMax - count)
-        let line = String(decoding: SavedText.firstLine(bytes), as: UTF8.self)
+        let line = try firstLine(of: bytes, from: path)
         guard !line.isEmpty else { return nil }
         return line.utf8.contains(UInt8(ascii: ":"))
             ? "Basic \(Base64.encode(Array(line.utf8)))" : "Bearer \(line.filter { !$0.isWhitespace })"

@@ -134,7 +134,7 @@ struct Security: Service {
 
     /// The name and the password in a file: `name:password` on its first line.
     private static func credentials(_ path: String) throws -> (name: String, password: [UInt8]) {
-        let line = SavedText.firstLine(try PosixFileSystem().readAll(path))
+        let line = Array(try firstLine(of: path).utf8)
         guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else {
             throw StartError("\(path) does not begin with name:password")
         }

@@ -54,7 +54,7 @@ struct ZoneOptions: ParsableArguments {
     func overrides() throws -> [String] {
         guard let zoneFile else { return [] }
         do {
-            return ["node.zone=" + (try Self.firstLine(of: zoneFile))]
+            return ["node.zone=" + (try firstLine(of: zoneFile))]
         } catch {
             throw ValidationError("--zone-file: \(error)")
         }
@@ -67,10 +67,6 @@ struct ZoneOptions: ParsableArguments {
         try PosixFileSystem().replace(zoneFile, with: Array("\(zone)\n".utf8))
         print("the Kubernetes node \(kubernetesNode) is in zone \(zone)")
         return true
-    }
-
-    private static func firstLine(of path: String) throws(FileError) -> String {
-        String(decoding: SavedText.firstLine(try PosixFileSystem().readAll(path)), as: UTF8.self)
     }
 
     private static func zone(of name: String) async throws -> String {

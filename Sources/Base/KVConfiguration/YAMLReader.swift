@@ -1,11 +1,12 @@
 import CLibYAML
 import KVBase
+import KVText
 
 /// Parses a subset of YAML: one document of mappings, lists and scalars.
 ///
 /// Anchors, aliases, tags, directives, further documents, complex keys and duplicate keys are rejected.
 ///
-/// 1. `SavedText` converts the bytes to UTF-8. They are checked for size, NUL bytes and valid encoding.
+/// 1. The size is checked, and `TextDecoder` converts the bytes to UTF-8.
 /// 2. libyaml turns them into events; each event becomes a node or a problem.
 /// 3. A syntax error stops parsing. After any other problem, parsing continues.
 struct YAMLReader {
@@ -27,8 +28,7 @@ struct YAMLReader {
     ///
     /// If the result is nil, `problems` says why.
     mutating func read(_ saved: [UInt8]) -> YAMLNode? {
-        let bytes = SavedText.utf8(saved)
-        guard check(bytes) else { return nil }
+        guard let bytes = text(of: saved) else { return nil }
         guard let parser = YAMLParserHandle(bytes) else {
             report(SourcePosition(line: 1, column: 1), "the file could not be read: out of memory")
             return nil
@@ -36,31 +36,19 @@ struct YAMLReader {
         return readStream(parser)
     }
 
-    private mutating func check(_ bytes: [UInt8]) -> Bool {
+    private mutating func text(of bytes: [UInt8]) -> [UInt8]? {
         guard bytes.count <= Self.fileBytesMax else {
             report(
                 SourcePosition(line: 1, column: 1),
                 "the file has \(bytes.count) bytes; expected at most \(Self.fileBytesMax)"
             )
-            return false
+            return nil
         }
-        if let offset = bytes.firstIndex(of: 0) {
-            report(position(of: offset, in: bytes), "a NUL byte; expected text in UTF-8")
-            return false
-        }
-        guard String(validating: bytes, as: UTF8.self) == nil else { return true }
-        // Find the offset of the first invalid UTF-8 sequence.
-        var offset = 0
-        var decoder = UTF8()
-        var iterator = bytes.makeIterator()
-        decoding: while true {
-            switch decoder.decode(&iterator) {
-            case .scalarValue(let scalar): offset += UTF8.width(scalar)
-            case .emptyInput, .error: break decoding
-            }
-        }
-        report(position(of: offset, in: bytes), "bytes that are not UTF-8; expected text in UTF-8")
-        return false
+        var decoder = TextDecoder()
+        let text = decoder.decode(bytes, isLast: true)
+        guard let failure = decoder.failure else { return text }
+        report(position(of: text.count, in: text), "\(failure)")
+        return nil
     }
 
     private func position(of offset: Int, in bytes: [UInt8]) -> SourcePosition {

@@ -3,6 +3,7 @@ import Dispatch
 import FoundationEssentials
 import Glibc
 import KVClient
+import KVText
 import Synchronization
 import SystemPackage
 
@@ -11,7 +12,7 @@ struct ImportCommand: AsyncParsableCommand {
         commandName: "import",
         abstract: "Import a TSV, CSV, JSON or RDB file, a running Redis server, or another cluster.",
         discussion: """
-            Separators, line endings, UTF-8, UTF-16 and JSON arrays are detected automatically. If a file is \
+            Separators, line endings and JSON arrays are detected automatically. If a file is \
             ambiguous, the import stops and tells you which option to pass. In TSV, quotes are ordinary text; to read \
             quoted columns, pass --format csv --separator tab.
 
@@ -39,8 +40,8 @@ struct ImportCommand: AsyncParsableCommand {
         )
     )
     var separator: String?
-    @Option(help: "Set the file's encoding; bytes stores the data unchanged. Default: detected.")
-    var encoding: InputEncoding?
+    @Option(help: "Set the encoding of a file without a byte-order mark; bytes stores data unchanged. Default: utf-8.")
+    var encoding: TextEncoding?
     @Option(
         help: ArgumentHelp(
             "Build the key from these columns, given by number (from 1) or by name. Default: column 1. For jsonl, the default is the field 'key'.",
@@ -123,7 +124,8 @@ struct ImportCommand: AsyncParsableCommand {
 
     private func specification(_ source: FileSource) throws -> RecordSpecification {
         let fileExtension = file == "-" ? nil : FilePath(file).extension
-        let format = try self.format ?? RecordFormat.guess(fileExtension: fileExtension, head: source.head())
+        let format =
+            try self.format ?? RecordFormat.guess(fileExtension: fileExtension, head: source.head(), encoding: encoding)
         let columns = keyColumn ?? (format == .jsonl ? "key" : "1")
         var specification = RecordSpecification(
             format: format,

@@ -1,13 +1,12 @@
 import ArgumentParser
 import KVClient
+import KVText
 import SystemPackage
 
-/// Reads a UTF-8 or UTF-16 text file, with or without a byte-order mark; `-` is standard input.
+/// Reads a text file in UTF-8, or in UTF-16 with a byte-order mark; `-` is standard input.
 func readText(_ file: String) throws -> String {
-    guard let text = InputEncoding.text(try readInput(file)) else {
-        throw CtlFailure.file("\(file) is not UTF-8 text: save it as UTF-8")
-    }
-    return text
+    let bytes = try readInput(file)
+    do { return try TextDecoder.text(of: bytes) } catch { throw CtlFailure.file("\(file): \(error)") }
 }
 
 /// Like `readText`, but reports a failure as a usage error.

@@ -3,6 +3,7 @@ import FoundationEssentials
 import KVBase
 public import KVClient
 import KVInspection
+import KVText
 
 /// The encoding of keys in arguments and output.
 enum KeyFormat: String, ExpressibleByArgument, CaseIterable {
@@ -65,4 +66,4 @@ struct JSONBytes: Encodable {
 
 extension KVClient.Consistency: ExpressibleByArgument {}
 extension RecordFormat: ExpressibleByArgument {}
-extension InputEncoding: ExpressibleByArgument {}
+extension TextEncoding: ExpressibleByArgument {}

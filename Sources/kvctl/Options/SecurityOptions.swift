@@ -83,11 +83,11 @@ func firstLine(of path: String) throws -> String {
     return line
 }
 
-/// The first line of a text, without a byte-order mark.
+/// The first line of a text.
 ///
 /// A password may end in a space, so the space is kept, with a warning.
 func secretLine(_ text: String, source: String) -> String {
-    let line = String(decoding: SavedText.firstLine(Array(text.utf8)), as: UTF8.self)
+    let line = String(text.unicodeScalars.prefix { $0 != "\n" && $0 != "\r" })
     if line.last?.isWhitespace == true {
         write(
             "kvctl: warning: the first line of \(source) ends with whitespace, which counts as part of a password\n",
@@ -116,7 +116,10 @@ func newPassword(_ file: String?, for user: String) throws -> String {
 }
 
 private func enteredPassword() throws -> String {
-    guard isatty(STDIN_FILENO) == 1 else { return secretLine(readLine() ?? "", source: "standard input") }
+    guard isatty(STDIN_FILENO) == 1 else {
+        var lines = InputLines()
+        return secretLine(try lines.next() ?? "", source: "standard input")
+    }
     guard let typed = getpass("New password: ").map({ String(cString: $0) }),
         let again = getpass("Again: ").map({ String(cString: $0) }), typed == again
     else { throw ValidationError("the passwords do not match") }

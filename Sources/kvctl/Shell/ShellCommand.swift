@@ -46,6 +46,7 @@ private struct Shell {
     /// Returns the exit code of the last failed command; 0 if none failed or the shell is interactive.
     private func run(_ isInteractive: Bool) async throws -> Int32 {
         var editor = LineEditor(history: ShellHistory()) { ShellCompletion.candidates(for: $0) }
+        var lines = InputLines()
         var failed = CtlExit.ok.rawValue
         while true {
             let line: String
@@ -56,9 +57,8 @@ private struct Shell {
                 case .end: return CtlExit.ok.rawValue
                 }
             } else {
-                guard let next = readLine() else { return failed }
-                // A file of commands may begin with a byte-order mark.
-                line = next.first == "\u{feff}" ? String(next.dropFirst()) : next
+                guard let next = try lines.next() else { return failed }
+                line = next
             }
             let words: [String]
             do throws(ShellWords.Fault) {

@@ -46,7 +46,10 @@ struct OrdinaryFileTests {
     }
 
     @Test(arguments: [true, false], [true, false])
-    func `UTF-16 is read in both byte orders, with and without a mark`(_ isLittle: Bool, _ hasMark: Bool) throws {
+    func `UTF-16 is read in both byte orders, if a mark or the option names it`(
+        _ isLittle: Bool,
+        _ hasMark: Bool
+    ) throws {
         let texts = [
             ("u1\tEva\r\nu2\tMüller 😀\r\n", ["u1=Eva", "u2=Müller 😀"]),
             ("1\t上海市\r\n2\t北京一\r\n3\t東京都\r\n", ["1=上海市", "2=北京一", "3=東京都"]),
@@ -56,8 +59,11 @@ struct OrdinaryFileTests {
             let file = units.flatMap { unit in
                 isLittle ? [UInt8(unit & 0xff), UInt8(unit >> 8)] : [UInt8(unit >> 8), UInt8(unit & 0xff)]
             }
-            for size in [5, 16, Int.max] where size > 5 || hasMark {
-                let records = try RecordReaderTests.read(file, Self.pairs, pieces: size)
+            var specification = Self.pairs
+            if !hasMark { specification.encoding = isLittle ? .utf16LittleEndian : .utf16BigEndian }
+            for size in [1, 5, 16, Int.max] {
+                if !hasMark { #expect(explanation(file, Self.pairs, pieces: size).contains("--encoding utf-16le")) }
+                let records = try RecordReaderTests.read(file, specification, pieces: size)
                 #expect(Self.shown(records) == expected, "in pieces of \(size)")
             }
         }
@@ -138,7 +144,7 @@ struct OrdinaryFileTests {
         }
     }
 
-    @Test func `text in an undetectable encoding is refused unless the encoding is given`() throws {
+    @Test func `text in another encoding is refused unless the encoding is given`() throws {
         let latin = bytes("id,name\n1,M") + [0xfc] + bytes("ller\n")
         #expect(explanation(latin, Self.names).contains("--encoding windows-1252"))
         var named = Self.names
@@ -153,6 +159,29 @@ struct OrdinaryFileTests {
         }
         let tabs = bytes("M") + [0xfc] + bytes("ller\t1\n")
         #expect(explanation(tabs, Self.pairs).contains("--encoding windows-1252"))
+    }
+
+    @Test func `binary rows of TSV need the option`() throws {
+        let binary = bytes("a\t1\nb\t") + [1, 0xff] + bytes("\n")
+        #expect(explanation(binary, Self.pairs).contains("--encoding bytes"))
+        var named = Self.pairs
+        named.encoding = .bytes
+        #expect(try RecordReaderTests.read(binary, named).map(\.value) == [bytes("1"), [1, 0xff]])
+    }
+
+    @Test(arguments: [
+        (pairs, "a\t1\nb\t2\nc\t3"), (jsonl, "[{\"key\":\"a\",\"value\":1},\n{\"key\":\"b\",\"value\":2},\n{"),
+    ])
+    func `invalid text ends the records before its line`(_ specification: RecordSpecification, _ text: String) {
+        var reader = RecordReader(specification)
+        var records: [Record] = []
+        #expect(throws: RecordError.badJSON(line: 3, what: "the text is not valid UTF-8")) {
+            reader.feed(bytes(text) + [0xc3])
+            while let record = try reader.next() { records.append(record) }
+            reader.finish()
+            while let record = try reader.next() { records.append(record) }
+        }
+        #expect(Self.shown(records) == ["a=1", "b=2"])
     }
 
     @Test func `empty rows of a TSV table with two columns are skipped`() throws {

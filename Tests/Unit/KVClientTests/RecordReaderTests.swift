@@ -144,7 +144,7 @@ struct RecordReaderTests {
     }
 
     @Test func `invalid UTF-8 in JSON is an error`() {
-        #expect(throws: RecordError.badJSON(line: 1, what: "invalid UTF-8")) {
+        #expect(throws: RecordError.badJSON(line: 1, what: "the text is not valid UTF-8")) {
             try Self.read([UInt8(ascii: "{"), 0xff, UInt8(ascii: "}")], Self.jsonl)
         }
     }

@@ -197,7 +197,12 @@ struct ConfigurationErrorTests {
             "f.yaml:2:19: raft.heartbeat: found nothing; expected a duration from 5ms to 10s"
         ),
         Case(least + "? [a]\n: b", "f.yaml:2:3: a key that is a mapping or list; expected a name"),
-        Case(least + "\u{0}", "f.yaml:2:1: a NUL byte; expected text in UTF-8", missingID, missingDirectory),
+        Case(
+            least + "\u{0}",
+            "f.yaml:2:1: the text has a zero byte, as in UTF-32 or unmarked UTF-16; save it as UTF-8",
+            missingID,
+            missingDirectory
+        ),
     ])
     func `a mistake is told with its place, what was expected and the nearest name`(mistake: Case) {
         #expect(problems(mistake.text) == mistake.expected)
@@ -224,7 +229,7 @@ struct ConfigurationErrorTests {
 
     @Test func `bytes that are not UTF-8 are told with their place`() {
         let found = problems(load(bytes: Array(least.utf8) + [0x61, 0x3a, 0x20, 0xff, 0x0a]))
-        #expect(found.first == "f.yaml:2:4: bytes that are not UTF-8; expected text in UTF-8")
+        #expect(found.first == "f.yaml:2:4: the text is not valid UTF-8; save it as UTF-8")
     }
 
     @Test func `bad YAML is told with its place`() {

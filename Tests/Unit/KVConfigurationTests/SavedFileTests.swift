@@ -59,15 +59,8 @@ struct SavedFileTests {
 
     @Test func `half a character of UTF-16 is refused`() {
         #expect(
-            problems(load(bytes: [0xff, 0xfe, 0x61, 0x00, 0x62])).first?.contains("expected text in UTF-8") == true
+            problems(load(bytes: [0xff, 0xfe, 0x61, 0x00, 0x62])).first?.contains("not valid UTF-16LE") == true
         )
-        #expect(problems(load(bytes: [0xff, 0xfe, 0x00, 0xd8])).first?.contains("expected text in UTF-8") == true)
-    }
-
-    @Test func `the first line of a file has neither its end nor a byte-order mark`() {
-        #expect(
-            SavedText.firstLine([0xef, 0xbb, 0xbf] + Array("admin:geheim\r\nmore".utf8)) == Array("admin:geheim".utf8)
-        )
-        #expect(SavedText.firstLine(Array("word".utf8)) == Array("word".utf8))
+        #expect(problems(load(bytes: [0xff, 0xfe, 0x00, 0xd8])).first?.contains("not valid UTF-16LE") == true)
     }
 }

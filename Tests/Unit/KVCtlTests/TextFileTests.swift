@@ -46,8 +46,36 @@ import Testing
         try pipe.fileHandleForReading.close()
     }
 
-    @Test func `a piped password loses its byte-order mark and line ending, but not its spaces`() {
-        #expect(secretLine("\u{feff}two words\r", source: "-") == "two words")
+    private func pipedLines(_ bytes: [UInt8]) throws -> [String] {
+        var rest = bytes[...]
+        var input = InputLines { rest.popFirst() }
+        var lines: [String] = []
+        while let line = try input.next() { lines.append(line) }
+        return lines
+    }
+
+    @Test func `piped lines are the same, however the file was saved`() throws {
+        let text = "\u{feff}put a ü\r\n\r\nget a\r\n"
+        let wide = text.utf16.flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] }
+        for bytes in [Array("put a ü\n\nget a".utf8), Array(text.utf8), wide] {
+            #expect(try pipedLines(bytes) == ["put a ü", "", "get a"])
+        }
+    }
+
+    @Test func `a piped line that is not UTF-8 is named`() {
+        let failure = #expect(throws: CtlFailure.self) { try pipedLines("get a\nput a ".utf8 + [0xfc, 0x0a]) }
+        #expect(failure?.message == "line 2 of standard input: the text is not valid UTF-8; save it as UTF-8")
+    }
+
+    @Test func `a password in UTF-16 without a mark is refused`() {
+        let error = #expect(throws: ValidationError.self) {
+            try withFile([0x61, 0, 0x62, 0]) { try firstLine(of: $0) }
+        }
+        #expect(error?.message.contains("unmarked UTF-16") == true)
+    }
+
+    @Test func `a password loses its line ending, but not its spaces`() {
+        #expect(secretLine("two words\r", source: "-") == "two words")
         #expect(secretLine("secret \n", source: "-") == "secret ")
     }
 

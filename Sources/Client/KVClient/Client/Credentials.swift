@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import KVText
 import KVTrust
 import NIOCore
 import NIOSSL
@@ -45,8 +46,7 @@ public struct ClientTLS: Sendable {
             if let authorityFile {
                 let bytes = Array(try Data(contentsOf: URL(fileURLWithPath: authorityFile)))
                 // Some editors add a byte-order mark, which NIOSSL cannot parse.
-                let text = InputEncoding.text(bytes).map { Array($0.utf8) } ?? bytes
-                configuration.trust(try NIOSSLCertificate.fromPEMBytes(text))
+                configuration.trust(try NIOSSLCertificate.fromPEMBytes(Array(TextDecoder.text(of: bytes).utf8)))
             }
             context = try NIOSSLContext(configuration: configuration)
         } catch {

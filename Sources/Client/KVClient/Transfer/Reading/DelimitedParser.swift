@@ -36,7 +36,7 @@ struct DelimitedParser {
     private var isFinished = false
     private var state = State.recordStart
     private var sawReturn = false
-    private var currentLine: UInt64 = 1
+    private(set) var currentLine: UInt64 = 1
 
     /// The concatenated columns of the record, valid after `next` returns true.
     private(set) var bytes: [UInt8] = []

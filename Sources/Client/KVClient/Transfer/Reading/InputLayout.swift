@@ -1,3 +1,5 @@
+package import KVText
+
 /// How an input separates records and columns, as detected from its first records.
 ///
 /// This covers the variants of `RecordFormat` that spreadsheets and editors produce.
@@ -109,18 +111,15 @@ struct InputLayout: Equatable, Sendable {
 
 extension RecordFormat {
     /// Guesses the format from the file extension, or else from the first bytes.
-    package static func guess(fileExtension: String?, head: [UInt8]) -> RecordFormat {
+    package static func guess(fileExtension: String?, head: [UInt8], encoding: TextEncoding? = nil) -> RecordFormat {
         switch fileExtension?.lowercased() {
         case "csv": return .csv
         case "tsv", "tab": return .tsv
         case "jsonl", "ndjson", "json": return .jsonl
         default: break
         }
-        // `head` may end in the middle of a character, so do not validate it here.
-        guard let found = InputEncoding.detect(head) else { return .tsv }
-        var decoder = InputDecoder(found.encoding)
-        let text = (try? decoder.decode(Array(head.dropFirst(found.markCount)))) ?? head
-        let marks = text.lazy.filter { !isSpace($0) }.prefix(2)
+        var decoder = TextDecoder(encoding)
+        let marks = decoder.decode(head).lazy.filter { !isSpace($0) }.prefix(2)
         return [Array("{\"".utf8), Array("[{".utf8), Array("{}".utf8)].contains(Array(marks)) ? .jsonl : .tsv
     }
 }

@@ -20,7 +20,7 @@ struct JSONObjectSplitter {
     private var isArray = false
     private var isFinished = false
     private var scan = JSONNesting()
-    private var currentLine: UInt64 = 1
+    private(set) var currentLine: UInt64 = 1
     private var sawReturn = false
     private var sawSpace = false
 

@@ -1,18 +1,21 @@
 import FoundationEssentials
 import KVJSON
+import KVText
 
 /// Reads a file's records in constant memory: call `feed`, then `next` until it returns nil, and repeat.
 ///
-/// `InputDecoder` converts the bytes to UTF-8, and `InputLayout` detects the layout. `DelimitedParser` then finds
+/// `TextDecoder` converts the bytes to UTF-8, and `InputLayout` detects the layout. `DelimitedParser` then finds
 /// columns, or `JSONObjectSplitter` finds objects. The specification selects the key and the value.
 public struct RecordReader {
     private let specification: RecordSpecification
     private let recordBytesMax: Int
-    /// The input that is buffered until the layout is known; nil afterwards.
+    /// The text that is buffered until the layout is known; nil afterwards.
     private var head: [UInt8]? = []
     /// The size of `head` at the last inconclusive attempt to detect the layout.
     private var headTriedCount = 0
-    private var decoder: InputDecoder?
+    private var decoder: TextDecoder
+    /// The first bytes of the input, before decoding.
+    private var signature: [UInt8] = []
     /// An error found by `feed`, which `next` throws.
     private var fault: (error: RecordError, explanation: String)?
 
@@ -28,12 +31,6 @@ public struct RecordReader {
     private var columnPositions: [Int?] = []
     /// The positions of the key columns in the current record.
     private var keyPositions: [Int] = []
-    /// Whether the current record must be checked for valid UTF-8.
-    ///
-    /// Input is validated one piece at a time. So this is set only for a piece's first record, or if the piece is
-    /// invalid.
-    private var isTextDoubtful = false
-    private var isPieceText = true
 
     /// Whether a string that the file has without its zeros stays in that form.
     var keepsSparse = false
@@ -49,6 +46,7 @@ public struct RecordReader {
     init(_ specification: RecordSpecification, recordBytesMax: Int) {
         self.specification = specification
         self.recordBytesMax = recordBytesMax
+        decoder = TextDecoder(specification.encoding)
         layout = InputLayout(separator: lineFeed)
         parser = DelimitedParser(layout, comment: nil)
         isHeaderRead = !specification.hasHeader || specification.format == .jsonl
@@ -60,60 +58,50 @@ public struct RecordReader {
     ///
     /// Call `next` until it returns nil before feeding more.
     public mutating func feed(_ piece: [UInt8]) {
+        take(piece, isLast: false)
+    }
+
+    /// Marks the end of the file.
+    public mutating func finish() {
+        take([], isLast: true)
+        // A row that ends at invalid text is incomplete, and must not become a record.
+        guard decoder.failure == nil else { return }
+        parser.finish()
+        splitter?.finish()
+    }
+
+    private mutating func take(_ bytes: [UInt8], isLast: Bool) {
         guard fault == nil else { return }
-        guard let held = head else { return pass(decoded(piece)) }
+        signature += bytes.prefix(4 - signature.count)
+        if let (name, remedy) = Self.container(signature) {
+            return refuse(.badJSON(line: 1, what: name), "line 1: this is a \(name) file; \(remedy)")
+        }
+        let piece = decoder.decode(bytes, isLast: isLast)
+        guard let held = head else { return pass(piece) }
         // A pipe may deliver single bytes, so retry detection only after a line ending or when the buffer has doubled.
         let hasLineEnd = held.last == carriageReturn || piece.contains { $0 == lineFeed || $0 == carriageReturn }
         head = held + piece
         let count = held.count + piece.count
+        guard !isLast, decoder.failure == nil else { return findLayout(isWhole: true) }
         let isDue = count >= 2 * headTriedCount || count >= InputLayout.headBytesMax
         guard isDue || (hasLineEnd && count < 4096) else { return }
         headTriedCount = count
         findLayout(isWhole: false)
     }
 
-    /// Marks the end of the file.
-    public mutating func finish() {
-        if head != nil, fault == nil { findLayout(isWhole: true) }
-        // The last piece may have ended within a character.
-        isTextDoubtful = true
-        do throws(InputDecoder.Failure) { try decoder?.finish() } catch { refuseEncoding() }
-        parser.finish()
-        splitter?.finish()
-    }
-
     private mutating func findLayout(isWhole: Bool) {
-        guard let bytes = head else { return }
-        if let (name, remedy) = Self.container(bytes) {
-            return refuse(.badJSON(line: 1, what: name), "line 1: this is a \(name) file; \(remedy)")
-        }
-        guard let found = InputEncoding.detect(bytes) else {
-            let why = "line 1: UTF-32 is not supported; save the file as UTF-8"
-            return refuse(.badJSON(line: 1, what: "UTF-32"), why)
-        }
-        let encoding = specification.encoding ?? found.encoding
-        var decoder = InputDecoder(encoding)
-        var text = Array(bytes.dropFirst(encoding.markCount(bytes)))
-        do throws(InputDecoder.Failure) {
-            text = try decoder.decode(text)
-        } catch {
-            guard specification.encoding == nil, found.markCount == 0 else {
-                self.decoder = decoder
-                return refuseEncoding()
-            }
-            // The input is not UTF-16 after all.
-            decoder = InputDecoder(.utf8)
-        }
+        guard let text = head else { return }
         switch InputLayout.find(in: text, isWhole: isWhole, specification) {
         case .undecided: return
         case .refused(let line, let why):
+            // The text may only look wrong because decoding has stopped early.
+            guard decoder.failure == nil else { return }
             return refuse(.missingColumn(line: line, column: keyName, columns: 1), "line \(line): \(why)")
         case .layout(var layout):
             // UTF-16 tables come from Windows spreadsheets, which quote columns.
-            let isWide = encoding == .utf16LittleEndian || encoding == .utf16BigEndian
+            let isWide = decoder.encoding == .utf16LittleEndian || decoder.encoding == .utf16BigEndian
             if specification.format == .tsv, specification.separator == nil, isWide { layout.quote = quotationMark }
             self.layout = layout
-            self.decoder = decoder
             head = nil
             isSeparatorLineDue = layout.hasSeparatorLine
             if layout.isObjectStream {
@@ -122,7 +110,7 @@ public struct RecordReader {
                 let comment = specification.format == .jsonl ? nil : specification.comment
                 parser = DelimitedParser(layout, comment: comment, bytesMax: recordBytesMax)
             }
-            pass(text, isLast: isWhole)
+            pass(text)
         }
     }
 
@@ -133,42 +121,23 @@ public struct RecordReader {
         return nil
     }
 
-    private mutating func decoded(_ piece: [UInt8]) -> [UInt8] {
-        do throws(InputDecoder.Failure) {
-            return try decoder?.decode(piece) ?? piece
-        } catch {
-            refuseEncoding()
-            return []
-        }
-    }
-
-    private mutating func pass(_ text: [UInt8], isLast: Bool = false) {
-        // Validating the whole piece is much cheaper than validating each record.
-        isPieceText = Self.isText(text, isLast: isLast)
-        isTextDoubtful = true
+    private mutating func pass(_ text: [UInt8]) {
+        guard !text.isEmpty else { return }
         if splitter != nil { splitter?.feed(text) } else { parser.feed(text) }
-    }
-
-    /// Whether a piece is valid UTF-8, ignoring incomplete characters at both ends.
-    private static func isText(_ piece: [UInt8], isLast: Bool) -> Bool {
-        let isContinuation = { (byte: UInt8) in byte & 0xc0 == 0x80 }
-        let start = piece.prefix(3).prefix(while: isContinuation).count
-        // Leave out the last character, which may be incomplete. Its record is validated separately.
-        let cut = isLast ? nil : piece.dropFirst(start).suffix(4).lastIndex { !isContinuation($0) }
-        let end = cut ?? piece.count
-        guard start < end else { return true }
-        return (try? UTF8Span(validating: piece.span.extracting(start..<end))) != nil
     }
 
     private mutating func refuse(_ error: RecordError, _ explanation: String) {
         fault = fault ?? (error, explanation)
     }
 
-    private mutating func refuseEncoding() {
-        let name = decoder?.encoding.rawValue ?? ""
+    /// Call it after the last record, when the parser has reached the invalid text.
+    private mutating func refuse(_ failure: TextError) {
+        let line = head.map { UInt64($0.count { $0 == lineFeed }) + 1 } ?? splitter?.currentLine ?? parser.currentLine
+        let example: TextEncoding = failure == .zeroByte ? .utf16LittleEndian : .windows1252
         refuse(
-            .badJSON(line: parser.line, what: "not \(name)"),
-            "line \(parser.line): the input is not valid \(name) from here on; save it as UTF-8, or pass --encoding"
+            .badJSON(line: line, what: failure.cause),
+            "line \(line): \(failure.cause); name the encoding, such as --encoding \(example.rawValue), "
+                + "or pass --encoding bytes to store the data unchanged"
         )
     }
 
@@ -180,10 +149,10 @@ public struct RecordReader {
         explanation = nil
         if head == nil {
             while try advance() {
-                defer { isTextDoubtful = !isPieceText }
                 if let record = try record() { return record }
             }
         }
+        if let failure = decoder.failure { refuse(failure) }
         guard let fault else { return nil }
         explanation = fault.explanation
         throw fault.error
@@ -202,7 +171,6 @@ public struct RecordReader {
             isSeparatorLineDue = false
             return nil
         }
-        if isTextDoubtful, specification.format != .jsonl { try checkText() }
         if parser.hasPlainQuote, specification.format == .tsv { try checkQuotes() }
         guard isHeaderRead else {
             isHeaderRead = true
@@ -230,21 +198,6 @@ public struct RecordReader {
         guard parser.bytes.isEmpty else { return false }
         let mayBeExport = nextOrdinal == 0 || specification.decodesBase64
         return layout.quote != nil || specification.hasHeader || parser.count > 2 || !mayBeExport
-    }
-
-    /// Rejects a row that is not valid UTF-8, because clients that use UTF-8 would never find its key.
-    ///
-    /// TSV may hold binary data, so TSV rows with control characters are accepted.
-    private mutating func checkText() throws(RecordError) {
-        if specification.encoding == .bytes || (try? UTF8Span(validating: parser.bytes.span)) != nil { return }
-        let bytes = parser.bytes
-        guard layout.quote != nil || !bytes.contains(where: { $0 < 0x20 || $0 == 0x7f }) else { return }
-        let position = bytes.firstIndex { $0 >= 0x80 } ?? 0
-        let shown = escapedText(Array(bytes[max(0, position - 10)..<min(bytes.count, position + 10)]))
-        explanation =
-            "line \(parser.line): '\(shown)' is not UTF-8; name the encoding, such as --encoding windows-1252, "
-            + "or pass --encoding bytes to store the data unchanged"
-        throw .badJSON(line: parser.line, what: "invalid UTF-8")
     }
 
     /// Rejects a column of a TSV export that would be stored as its encoded text.

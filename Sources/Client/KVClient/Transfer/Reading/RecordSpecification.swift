@@ -1,3 +1,5 @@
+package import KVText
+
 /// How records are laid out in a file.
 public enum RecordFormat: String, Sendable, CaseIterable {
     /// Tab-separated columns, one record per line, without quoting or escaping.
@@ -63,8 +65,8 @@ public struct RecordSpecification: Sendable, Equatable {
     public var decodesBase64: Bool
     /// The column separator for CSV and TSV; nil to detect it.
     public var separator: UInt8?
-    /// The file's encoding; nil to detect it, with UTF-8 as the fallback.
-    public var encoding: InputEncoding?
+    /// The encoding of a file without a byte-order mark; nil for UTF-8.
+    package var encoding: TextEncoding?
     /// Whether a first row that looks like a title is refused.
     public var refusesTitle = true
     /// Whether a TSV column that starts with `base64:` is refused unless `decodesBase64` is set.
