@@ -310,7 +310,7 @@ let tree: [[Module]] = [
             .library,
             [
                 "KVAdminModel", "KVBase", "KVDialing", "KVJSON", "KVRESPReader", "KVText", "KVTrust", "AsyncHTTPClient",
-                "NIOCore", "NIOPosix", "NIOSSL", "SystemPackage",
+                "NIOCore", "NIOPosix", "NIOSSL",
             ]
         )
     ),
@@ -318,6 +318,11 @@ let tree: [[Module]] = [
         "Sources/Tools",
         Module("KVSetup", .library, ["CCertificates", "KVBase", "KVConfiguration", "KVEnvironment"]),
         Module("KVStandalone", .library, ["KVBase", "KVEnvironment", "KVLog", "KVStorage"]),
+        Module(
+            "KVTransfer",
+            .library,
+            ["KVBase", "KVClient", "KVJSON", "KVText", "NIOCore", "NIOPosix", "SystemPackage"]
+        ),
         Module(
             "KVInspection",
             .library,
@@ -352,8 +357,8 @@ let tree: [[Module]] = [
             [
                 "KVArchive", "KVBackup", "KVBase", "KVClient", "KVConfiguration", "KVController", "KVEnvironment",
                 "KVEtcd", "KVEtcdSnapshot", "KVInspection", "KVObjectStore", "KVPlacement", "KVPosix", "KVRESPReader",
-                "KVRedisFormat", "KVRequests", "KVRestore", "KVSetup", "KVText", "KVTrust", "ArgumentParser",
-                "AsyncHTTPClient", "NIOCore", "NIOEmbedded", "NIOSSL", "SystemPackage",
+                "KVRedisFormat", "KVRequests", "KVRestore", "KVSetup", "KVText", "KVTransfer", "KVTrust",
+                "ArgumentParser", "AsyncHTTPClient", "NIOCore", "NIOEmbedded", "NIOSSL", "SystemPackage",
             ]
         ),
         Module(
@@ -431,7 +436,7 @@ let tree: [[Module]] = [
         Module(
             "KVClientTests",
             .test,
-            ["KVBase", "KVClient", "KVJSON", "KVRESPReader", "KVSimulation", "NIOCore", "NIOPosix"]
+            ["KVBase", "KVClient", "KVJSON", "KVRESPReader", "KVSimulation", "KVTransfer", "NIOCore", "NIOPosix"]
         ),
         Module("KVCollectionsTests", .test, ["KVBase", "KVCollections", "KVFakeService", "KVRequests"]),
         Module("KVConfigurationTests", .test, ["KVBase", "KVConfiguration", "KVTestSupport"]),

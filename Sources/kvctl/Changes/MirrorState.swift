@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVClient
+import KVTransfer
 
 /// The checkpoint of an import from another cluster.
 struct MirrorState: Codable, Equatable {

@@ -4,6 +4,7 @@ import FoundationEssentials
 import Glibc
 import KVClient
 import KVText
+import KVTransfer
 import Synchronization
 import SystemPackage
 

@@ -1,6 +1,7 @@
 import KVBase
 import KVClient
 import KVRedisFormat
+import KVTransfer
 
 /// Copies function libraries into the cluster; each replaces a library of the same name.
 actor LibraryCopy {

@@ -3,6 +3,7 @@ import FoundationEssentials
 import Glibc
 import KVClient
 import KVRedisFormat
+import KVTransfer
 import SystemPackage
 
 struct ExportCommand: AsyncParsableCommand {

@@ -1,6 +1,7 @@
 import KVBase
 import KVClient
 import KVInspection
+import KVTransfer
 
 /// Lists keys and writes their records, with at most one long string in memory.
 struct ExportRun {

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import KVBase
+import KVTransfer
 import SystemPackage
 
 /// The named clusters in kvctl's configuration file.

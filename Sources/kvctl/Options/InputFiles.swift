@@ -1,6 +1,7 @@
 import ArgumentParser
 import KVClient
 import KVText
+import KVTransfer
 import SystemPackage
 
 /// Reads a text file in UTF-8, or in UTF-16 with a byte-order mark; `-` is standard input.

@@ -4,6 +4,7 @@ import KVBase
 public import KVClient
 import KVInspection
 import KVText
+import KVTransfer
 
 /// The encoding of keys in arguments and output.
 enum KeyFormat: String, ExpressibleByArgument, CaseIterable {

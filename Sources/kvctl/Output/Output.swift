@@ -3,6 +3,7 @@ import KVBackup
 import KVClient
 import KVInspection
 import KVObjectStore
+import KVTransfer
 import SystemPackage
 
 /// A command's failure, with its exit code.

@@ -3,6 +3,7 @@ import FoundationEssentials
 import Glibc
 import KVBase
 import KVClient
+import KVTransfer
 import SystemPackage
 
 struct ShellCommand: AsyncParsableCommand {

@@ -20,7 +20,7 @@ struct AuthorityFileTests {
     @Test func `an authority's file is read however it was saved`() throws {
         let text = Self.certificate + "\n"
         let wide = ([0xfeff] + Array(text.utf16)).flatMap { [UInt8($0 & 0xff), UInt8($0 >> 8)] }
-        let files = [Array(text.utf8), byteOrderMark + Array(text.replacing("\n", with: "\r\n").utf8), wide]
+        let files = [Array(text.utf8), [0xef, 0xbb, 0xbf] + Array(text.replacing("\n", with: "\r\n").utf8), wide]
         for bytes in files {
             let file = FileManager.default.temporaryDirectory.appendingPathComponent("ca-" + UUID().uuidString)
             try Data(bytes).write(to: file)

@@ -2,6 +2,7 @@ import Synchronization
 import Testing
 
 @testable import KVClient
+@testable import KVTransfer
 
 struct LongStringTests {
     private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }

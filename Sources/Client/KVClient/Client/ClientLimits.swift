@@ -1,7 +1,7 @@
 import KVBase
 
 /// Fixed limits on the client's input and memory use.
-enum ClientLimits {
+package enum ClientLimits {
     /// The longest text line of a reply (simple strings, errors, numbers, headers), in bytes.
     static let replyLineBytesMax = 64 * 1024
     /// The longest bulk string in a reply: the longest string, plus headroom for the framing of DUMP.
@@ -21,23 +21,13 @@ enum ClientLimits {
     static let httpBodyBytesMax = replyBulkBytesMax
     /// The maximum number of change streams waiting at one node, which matches the server's limit.
     static let watchesMax = 10_000
-    /// The longest import record: the largest key and value in base64, plus field names.
-    static let recordBytesMax = (Limits.stringBytesMax + Limits.keyBytesMax) / 3 * 4 + 64 * 1024
-    /// How many records an import may send ahead of its oldest unacknowledged record.
-    ///
-    /// This bounds the import's memory.
-    static let importSpanMax = 1 << 18
-    /// An import admits no further record while the unacknowledged strings have this many bytes.
-    static let importBytesMax = 64 << 20
-    /// An import aborts once this many records have been refused.
-    static let importRejectedMax = 10_000
     /// A request or a reply of up to this size must fit into the configured timeouts.
-    static let ordinaryTransferBytesMax = 4 << 20
+    package static let ordinaryTransferBytesMax = 4 << 20
     /// The slowest rate at which a longer transfer still counts as progress.
     private static let transferBytesPerSecondMin = 2 << 20
 
     /// The time that is added to a timeout for transferring and storing this many bytes.
-    static func allowance(forBytes count: Int) -> Duration {
+    package static func allowance(forBytes count: Int) -> Duration {
         count <= ordinaryTransferBytesMax ? .zero : .seconds(count) / transferBytesPerSecondMin
     }
 }

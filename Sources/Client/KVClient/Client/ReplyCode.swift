@@ -1,5 +1,5 @@
 /// Classifies an error reply by whether the request can be retried.
-enum ReplyCode: Equatable {
+package enum ReplyCode: Equatable {
     /// The request had no effect, and may succeed later or on another node.
     case retryable
     /// The request may or may not have taken effect.
@@ -7,7 +7,7 @@ enum ReplyCode: Equatable {
     /// The request had no effect, and a retry would fail too.
     case final
 
-    init(_ code: String, _ message: String) {
+    package init(_ code: String, _ message: String) {
         switch code {
         case "CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING", "MASTERDOWN", "READONLY", "MOVED", "ASK":
             self = .retryable
@@ -20,16 +20,16 @@ enum ReplyCode: Equatable {
 }
 
 /// Exponential backoff.
-struct BackOff {
+package struct BackOff {
     private var wait: Duration
     private let longest: Duration
 
-    init(from shortest: Duration, to longest: Duration) {
+    package init(from shortest: Duration, to longest: Duration) {
         wait = shortest
         self.longest = longest
     }
 
-    mutating func next() -> Duration {
+    package mutating func next() -> Duration {
         defer { wait = min(wait * 2, longest) }
         return wait
     }

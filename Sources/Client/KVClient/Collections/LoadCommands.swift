@@ -5,7 +5,7 @@ package struct LoadCommands {
     package typealias Command = [[UInt8]]
 
     /// The maximum number of elements in one request.
-    static let partElementsMax = 5_000
+    package static let partElementsMax = 5_000
     /// The maximum size of the elements in one request; a larger element is sent on its own.
     static let partBytesMax = 1 << 20
 
@@ -29,7 +29,7 @@ package struct LoadCommands {
         return parts
     }
 
-    func replacing(with elements: ArraySlice<ValueElement>) -> [Command] {
+    package func replacing(with elements: ArraySlice<ValueElement>) -> [Command] {
         [command("DEL")] + adding(elements)
     }
 
@@ -51,12 +51,12 @@ package struct LoadCommands {
     }
 
     /// Trims a list to `count` elements, so that appending the next part is idempotent.
-    func trimming(to count: Int) -> [Command] {
+    package func trimming(to count: Int) -> [Command] {
         guard type.traits.isPositional else { return [] }
         return [count == 0 ? command("DEL") : command("LTRIM", [Self.word(0), Self.word(count - 1)])]
     }
 
-    func expiring(_ expiry: KeyExpiry) -> [Command] {
+    package func expiring(_ expiry: KeyExpiry) -> [Command] {
         switch expiry {
         case .keep: []
         case .at(let milliseconds): [command("PEXPIREAT", [Self.word(milliseconds)])]

@@ -2,9 +2,9 @@ import KVBase
 
 /// A string as its length and the ranges that are not zeros; tools hold a bitmap in this form.
 package struct SparseString: Sendable, Equatable {
-    struct Piece: Sendable, Equatable {
-        let offset: Int
-        var bytes: [UInt8]
+    package struct Piece: Sendable, Equatable {
+        package let offset: Int
+        package var bytes: [UInt8]
 
         var end: Int { offset + bytes.count }
     }
@@ -12,12 +12,12 @@ package struct SparseString: Sendable, Equatable {
     /// The size of the pages that a cluster stores or leaves out.
     private static let pageBytes = 8 << 10
     /// The zeros of a string up to this length are not worth leaving out.
-    static let plainBytesMax = 64 << 10
+    package static let plainBytesMax = 64 << 10
     /// A field of BITFIELD may end eight bytes after the highest offset.
     static let lengthMax = Limits.stringBytesMax + 8
 
     /// The pieces are in order, do not overlap, and are not empty.
-    private(set) var pieces: [Piece] = []
+    package private(set) var pieces: [Piece] = []
     package private(set) var length = 0
     /// The total size of the pieces.
     package private(set) var byteCount = 0
@@ -91,7 +91,7 @@ package struct SparseString: Sendable, Equatable {
         return suffix
     }
 
-    func checksum(after seed: UInt32) -> UInt32 {
+    package func checksum(after seed: UInt32) -> UInt32 {
         pieces.reduce(CRC32C.checksum(of: UInt64(length), seed: seed)) {
             CRC32C.checksum($1.bytes, seed: CRC32C.checksum(of: UInt64($1.offset), seed: $0))
         }

@@ -62,7 +62,7 @@ package struct StringLoad: Sendable {
         return (StringLoad(key: key, head, expiry: expiry), tail)
     }
 
-    var command: LoadCommands.Command {
+    package var command: LoadCommands.Command {
         switch value {
         case .whole(let string): setting(string)
         case .sparse(let string): restoring(string)
@@ -70,7 +70,7 @@ package struct StringLoad: Sendable {
     }
 
     /// The commands to try after a refusal of `command`, if any; only `KVClient.store` sends several safely.
-    func alternative(after code: String, _ message: String) -> [LoadCommands.Command]? {
+    package func alternative(after code: String, _ message: String) -> [LoadCommands.Command]? {
         switch value {
         case .whole(let string):
             // SET judges the argument's length, whereas RESTORE accepts whatever APPEND and SETBIT can build.

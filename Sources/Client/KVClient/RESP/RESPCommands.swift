@@ -30,7 +30,7 @@ public struct RESPCommands: Sendable {
     }
 
     /// Appends commands between MULTI and `exec` as one request, whose reply is `OK` or the first error.
-    mutating func append(transaction commands: [[[UInt8]]], exec: [[UInt8]] = [Array("EXEC".utf8)]) {
+    package mutating func append(transaction commands: [[[UInt8]]], exec: [[UInt8]] = [Array("EXEC".utf8)]) {
         let position = count
         for words in [[Array("MULTI".utf8)]] + commands + [exec] { append(words) }
         queuedReplies[position] = commands.count + 1

@@ -27,7 +27,7 @@ public final class RESPConnection: Sendable {
         /// The TLS settings; nil for plaintext.
         public var tls: ClientTLS?
         /// Whether a key may start with the prefix of a database, as the keys of a listing do.
-        var usesStoredKeys = false
+        package var usesStoredKeys = false
 
         /// Options with these values.
         public init(
@@ -77,7 +77,7 @@ public final class RESPConnection: Sendable {
     }
 
     /// Connects; the future fails with the error of `Dialer`.
-    static func start(
+    package static func start(
         to endpoint: Endpoint,
         options: Options,
         on group: any EventLoopGroup
@@ -187,7 +187,7 @@ public final class RESPConnection: Sendable {
     }
 
     /// A readable message for a NIO error, without its type names.
-    static func reason(_ error: any Error) -> String {
+    package static func reason(_ error: any Error) -> String {
         switch error {
         case let error as NIOConnectionError:
             if let first = error.connectionErrors.first { return reason(first.error) }

@@ -1,6 +1,7 @@
 import KVBackup
 import KVEnvironment
 import KVPosix
+import KVTransfer
 
 /// The file with a line for each key that an undo has kept or could not write.
 final class KeyList {

@@ -1,5 +1,6 @@
 import Glibc
 import KVClient
+import KVTransfer
 import NIOCore
 import SystemPackage
 

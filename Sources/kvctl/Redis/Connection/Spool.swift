@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import KVClient
+import KVTransfer
 import SystemPackage
 
 /// Keeps bytes to be read later, such as a stream that is verified before it is decoded.
