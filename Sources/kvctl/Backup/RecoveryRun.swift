@@ -99,12 +99,7 @@ struct RecoveryRun {
         let answers = await client.ask(request, of: [endpoints[0]], within: Self.callLimit)
         if let report = answers.first?.value { return report }
         endpoints.append(endpoints.removeFirst())
-        guard case .httpStatus(404, _) = answers.first?.failure else {
-            throw answers.first?.failure ?? ClientError.closed
-        }
-        throw CtlFailure.badRequest(
-            "a running node has a version without this command: upgrade it, or use 'kvctl recover'"
-        )
+        throw answers.first?.failure ?? ClientError.closed
     }
 
     private static func isPassing(_ error: ClientError) -> Bool {

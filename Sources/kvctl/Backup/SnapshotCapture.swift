@@ -76,7 +76,7 @@ struct SnapshotCapture: Sendable {
             return known.endpoint
         }
         return try await BackupCapture.run(on: chosen) { node, groups in
-            // A single source is asked for all shards, in the form that older nodes also understand.
+            // A single source is asked for all shards, which also allows a fence.
             chosen.count == 1
                 ? try await client.beginSnapshot(on: endpoint(of: node), fence: fence, stale: stale, within: limit)
                 : try await client.beginSnapshot(of: groups, on: endpoint(of: node), stale: stale, within: limit)

@@ -101,9 +101,7 @@ struct SnapshotLogCommand: AsyncParsableCommand {
         var failure: ClientError?
         for endpoint in endpoints {
             do {
-                guard let read = try await client.readDatedState(on: endpoint, within: global.timeout.duration) else {
-                    continue
-                }
+                let read = try await client.readDatedState(on: endpoint, within: global.timeout.duration)
                 let mark = LogMark(timeMs: UInt64(Date().timeIntervalSince1970 * 1_000), indexes: ends)
                 try folder.note(StateSighting(read.bytes, rulesSinceMs: read.rulesSinceMs, at: mark))
                 return nil

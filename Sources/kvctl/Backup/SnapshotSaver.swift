@@ -67,10 +67,8 @@ struct SnapshotSaver {
                 isStale: isStale,
                 within: max(timeout, .seconds(10))
             )
-            if let bytes = state.bytes {
-                try writer.folder.writeClusterState(bytes)
-                manifest.hasClusterState = true
-            }
+            try writer.folder.writeClusterState(state.bytes)
+            manifest.hasClusterState = true
             if let warning = state.warning { write("warning: \(warning)\n", to: .standardError) }
             if isStale, let slots = ShardCoverage(parts.map(\.held)).outdated {
                 write(

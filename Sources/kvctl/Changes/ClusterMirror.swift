@@ -49,7 +49,7 @@ actor ClusterMirror {
     func run() async throws {
         defer { line.end() }
         let isResumed = try await prepare()
-        // Ignore errors: an older source does not know this request, but has no etcd keyspaces either.
+        // Ignore errors, because the answer is needed only for a warning.
         if state.source != nil, (try? await source.readableEtcdKeyspaces())?.isEmpty == false {
             line.tell("warning: " + EtcdKeyspaceCommand.omission)
         }
@@ -73,8 +73,6 @@ actor ClusterMirror {
         guard librariesReadAt.take() != nil else { return }
         let catalog: [UInt8]?
         do { catalog = try await source.page(of: StoredLibrary.catalogKey)?.elements.first?.member } catch {
-            // A source without this route has no functions either.
-            if case .httpStatus(404, _) = error { return }
             guard case .httpStatus(403, _) = error else { throw ClusterSource.failure(error) }
             return line.tell("warning: function libraries are copied only if --from-user names an administrator")
         }

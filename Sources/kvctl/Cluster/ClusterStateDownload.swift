@@ -3,20 +3,17 @@ import KVClient
 
 /// The users, lasting settings and eviction rules that `snapshot save` adds to a backup.
 struct ClusterStateDownload {
-    /// Nil if the nodes are too old to supply the state.
-    let bytes: [UInt8]?
+    let bytes: [UInt8]
     let warning: String?
 
     /// Asks the nodes in turn, and settles for a node's own copy if group 0 has no majority.
     init(from endpoints: [Endpoint], _ client: KVClient, isStale: Bool, within limit: Duration) async throws {
-        var failure: ClientError?
+        var failure = ClientError.closed
         for acceptsStale in isStale ? [true] : [false, true] {
             let ordered = acceptsStale ? await Self.newestRulesFirst(endpoints, client) : endpoints
             for endpoint in ordered {
                 do {
-                    guard let read = try await client.readClusterState(on: endpoint, stale: acceptsStale, within: limit)
-                    else { continue }
-                    bytes = read
+                    bytes = try await client.clusterState(on: endpoint, stale: acceptsStale, within: limit)
                     let text = "group 0 has no majority, so the users and lasting settings may be out of date"
                     warning = acceptsStale == isStale ? nil : text
                     return
@@ -25,9 +22,7 @@ struct ClusterStateDownload {
                 }
             }
         }
-        if let failure { throw failure }
-        bytes = nil
-        warning = "this backup has no users or lasting settings, because the nodes are too old to supply them"
+        throw failure
     }
 
     /// Keeps the outdated eviction rules of one node from being restored with the newer data of another.

@@ -76,7 +76,7 @@ private struct ConfigSet: AsyncParsableCommand {
                     settings.map { "\(endpoint): \($0.name) is \($0.value ?? "-")\n" }.joined()
                 }
             }
-            let stored = try await storeSetting(name, as: value, session.client)
+            let stored = try await session.client.storeSetting(name, as: value)
             let report = try await SettingsReport(of: name, session.client, whenStoredIs: stored)
             if printsTable { write("stored \(name) = \(stored ?? value) for the cluster\n") }
             let isUsed = report.settings.allSatisfy { $0.stored == stored && $0.objection == nil }
@@ -103,19 +103,11 @@ private struct ConfigUnset: AsyncParsableCommand {
             guard !stored.isEmpty else {
                 return try SettingsReport(await client.resetSetting(name)) { $0 == name }.show()
             }
-            try await storeSetting(name, as: nil, client)
+            _ = try await client.storeSetting(name, as: nil)
             let report = try await SettingsReport(of: name, client, whenStoredIs: nil)
             let isGone = report.settings.allSatisfy { $0.stored == nil }
             try report.show(trouble: isGone ? nil : "some nodes still have the stored value")
         }
-    }
-}
-
-@discardableResult
-private func storeSetting(_ name: String, as value: String?, _ client: KVClient) async throws -> String? {
-    do { return try await client.storeSetting(name, as: value) } catch {
-        guard case .httpStatus(400, let message) = error, message.contains("'persist'") else { throw error }
-        throw ClientError.httpStatus(409, message: "conflict: a node is too old to store settings: upgrade all nodes")
     }
 }
 

@@ -135,11 +135,8 @@ private struct GroupAdd: AsyncParsableCommand {
             With placement on, the cluster adds groups automatically as it grows. With placement off, a group has a \
             replica on every node and cannot be removed.
 
-            \(DividingCosts.text) Transactions across groups fail while a member's version lacks them. Read \
-            docs/operations/placement.md first. On a terminal, the command asks for confirmation.
-
-            All nodes must run a version that supports multiple groups. Older versions can no longer open the nodes' \
-            data.
+            \(DividingCosts.text) Read docs/operations/placement.md first. On a terminal, the command asks \
+            for confirmation.
 
             The new group owns no shards until you run 'kvctl shard join' or 'kvctl shard move'.
             """
@@ -155,7 +152,6 @@ private struct GroupAdd: AsyncParsableCommand {
 
     func run() async throws {
         try await order.perform { session in
-            // Older nodes have no placement route, and cannot remove groups.
             let isRemovable = (try? await session.client.placement().isEnabled) ?? false
             let warning =
                 (isRemovable ? "" : "the group cannot be removed; ")
@@ -216,8 +212,7 @@ private struct ShardRow: Encodable {
 
     /// Lists the shards from the shard map if it is available, or else from the nodes' status.
     static func all(_ groups: [GroupRow], isComplete: Bool, _ client: KVClient) async -> [ShardRow] {
-        // Older nodes do not serve the shard map, so ignore errors. If a node is silent and there is only one data
-        // group, skip the request, because the map is not worth a second timeout.
+        // If a node is silent and there is only one data group, the map is not worth a second timeout.
         let placement = isComplete || groups.count > 2 ? try? await client.shards() : nil
         // Prefer the shard map, because during a handover neither group reports the shard.
         let shards: [ShardRow] =

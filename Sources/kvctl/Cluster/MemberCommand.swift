@@ -91,7 +91,7 @@ enum MemberChanges {
 
     /// The placement, if the cluster has a standby, or more nodes than replicas.
     private static func spreadPlacement(_ client: KVClient) async -> ClusterPlacement? {
-        // Errors are ignored, because older nodes have no placement and the change does not depend on it.
+        // Errors are ignored, because the change does not depend on the placement.
         guard let placement = try? await client.placement(), placement.isEnabled else { return nil }
         return placement.nodes.count > placement.replicas || !placement.standbyZones.isEmpty ? placement : nil
     }

@@ -62,10 +62,6 @@ struct CollectionChecker: Sendable {
             }
             return (state, "damage remains after \(Self.passesMax) repairs; pause the writes to the key, and try again")
         } catch ClientError.rejected(let code, let message) where code != "NOAUTH" {
-            // These are the answers of an earlier release, as the client's node or as the leader.
-            guard !["unknown command", "invalid cursor", "syntax error"].contains(where: message.hasPrefix) else {
-                throw CtlFailure(.error, "unsupported", "a node cannot check collections; upgrade all nodes first")
-            }
             return (state, "\(code) \(message)")
         }
     }

@@ -66,8 +66,6 @@ private struct DebugBundle: AsyncParsableCommand {
                     case .success(let bytes):
                         let isSlow = name == "slow-requests.json"
                         add("\(String(folder))/\(name)", isSlow && !withKeys ? Self.withoutKeys(bytes) : bytes)
-                    // Older nodes have no placement route, so a 404 is expected.
-                    case .failure(.httpStatus(404, _)) where name == "placement.json": break
                     case .failure(let error): missing.append("\(answer.endpoint)\(path): \(error)")
                     }
                 }

@@ -139,9 +139,8 @@ private struct PlacementDivide: AsyncParsableCommand {
         discussion: """
             More nodes can share the data only if there are several groups. \(DividingCosts.text)
 
-            Dividing cannot be undone, and the agreement also covers all later dividing. Afterwards, versions \
-            without transactions across groups can no longer join. Read docs/operations/placement.md first. On a \
-            terminal, the command asks for confirmation.
+            Dividing cannot be undone, and the agreement also covers all later dividing. Read \
+            docs/operations/placement.md first. On a terminal, the command asks for confirmation.
             """
     )
     @OptionGroup var order: OrderOptions
@@ -151,7 +150,6 @@ private struct PlacementDivide: AsyncParsableCommand {
     func run() async throws {
         try await order.perform { session in
             if !yes, !order.dryRun, Confirmation.isPossible {
-                // Only the cluster knows whether a member is too old for transactions across groups.
                 let notes = try await session.client.changePlacement(.agreeToDivide, isDryRun: true).notes
                 try Confirmation.require((notes + ["Allow dividing? It cannot be undone."]).joined(separator: "\n"))
             }

@@ -76,18 +76,6 @@ struct WriteSessionTests {
         try await server.stop()
     }
 
-    @Test func `a node without slot sessions is asked for a general session`() async throws {
-        let server = try await FakeServer.start { words, _ in
-            .reply(words.count == 4 ? "-ERR KV.SESSION takes OPEN [ms]\r\n" : ":7\r\n")
-        }
-        let client = client(server)
-        client.sessions.pauseGeneral(at: .now + .seconds(3_600))
-        for key in ["a", "b"] { #expect(try await client.increment(key) == 7) }
-        #expect(server.requests.map(\.count) == [4, 3, 8, 8])
-        await client.shutdown()
-        try await server.stop()
-    }
-
     @Test func `after a pause, one write tries to open a general session`() {
         let (sessions, start) = (WriteSessions(), ContinuousClock.now)
         let end = start + WriteSessions.generalPause

@@ -4,9 +4,7 @@ extension KVClient {
     /// - Throws: `ClientError`.
     public func changeStatus() async throws(ClientError) -> ChangeStatus {
         let request = AdminRequest(\.data.changeStatus)
-        do {
-            return try request.response(in: await http.read(request.target).body(), or: Self.malformedChangeStatus)
-        } catch { throw error.namingOldVersion(without: "the change stream") }
+        return try request.response(in: await http.read(request.target).body(), or: Self.malformedChangeStatus)
     }
 
     /// Turns the change stream on, or changes its limits; a limit that is nil gets its default of one hour or 1 GiB.
@@ -25,9 +23,7 @@ extension KVClient {
     }
 
     private func setRetention(_ request: AdminRequest<ChangeStatus>) async throws(ClientError) -> ChangeStatus {
-        do { return try await order(request, or: Self.malformedChangeStatus) } catch {
-            throw error.namingOldVersion(without: "the change stream")
-        }
+        try await order(request, or: Self.malformedChangeStatus)
     }
 
     private static func malformedChangeStatus(_ error: any Error) -> ClientError {

@@ -21,8 +21,6 @@ extension KVClient {
 
     private func askAboutEtcd<Response>(_ request: AdminRequest<Response>) async throws(ClientError) -> Response {
         let answer = try await http.repeating(request.method, request.target, request.body)
-        do { return try request.response(in: answer, from: configuration.httpEndpoints[0]) } catch {
-            throw error.namingOldVersion(without: "etcd keyspaces")
-        }
+        return try request.response(in: answer, from: configuration.httpEndpoints[0])
     }
 }

@@ -49,7 +49,7 @@ extension KVClient {
     ///
     /// If no endpoint can reach the driver, the result is one node's own view, and its `driver` is nil.
     ///
-    /// - Throws: `ClientError` if no node answers; `.httpStatus(404, …)` if the nodes are too old to support placement.
+    /// - Throws: `ClientError` if no node answers.
     public func placement() async throws(ClientError) -> ClusterPlacement {
         let deadline = ContinuousClock.now + configuration.requestTimeout
         var failure: ClientError = .noHTTPEndpoint
@@ -69,7 +69,7 @@ extension KVClient {
                 failure = error
             }
         }
-        guard let ownView else { throw failure.namingOldVersion(without: "placement") }
+        guard let ownView else { throw failure }
         return ownView
     }
 
@@ -103,7 +103,7 @@ extension KVClient {
             return plan
         } catch {
             if case .unknownOutcome(let reason) = error, isReadOnly { throw .unavailable(reason) }
-            throw error.namingOldVersion(without: "placement")
+            throw error
         }
     }
 }

@@ -1,7 +1,6 @@
 // The ways to send an `AdminRequest`. `perform` and `order` find a node that accepts it; `ask` goes to given nodes.
 //
-// Nodes forward changes to the leader of group 0. Older nodes refuse them instead, so the client then looks up the
-// leader itself.
+// Nodes forward changes to the leader of group 0. If that fails, the client looks up the leader itself.
 
 extension KVClient {
     /// Tries each node in turn until one accepts the request.

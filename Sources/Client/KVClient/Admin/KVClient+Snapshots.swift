@@ -38,17 +38,11 @@ extension KVClient {
         _ endpoint: Endpoint,
         _ limit: Duration
     ) async throws(ClientError) -> HeldSnapshot {
-        var features = ["rounds=true", "splits=true", "etcd=true", "strings=true"]
-        while true {
-            var request = AdminRequest(\.backups.beginSnapshot)
-            let query = (parameters + features).joined(separator: "&")
-            if !query.isEmpty { request.target += "?" + query }
-            let answer = try await send(request, to: endpoint, within: limit)
-            // An older node refuses the parameters of the features that it lacks.
-            if answer.status != 400 || features.popLast() == nil {
-                return try request.response(in: answer, from: endpoint)
-            }
-        }
+        // A node refuses the backup if its data needs a feature that the client does not name.
+        let features = ["rounds=true", "splits=true", "etcd=true", "strings=true"]
+        var request = AdminRequest(\.backups.beginSnapshot)
+        request.target += "?" + (parameters + features).joined(separator: "&")
+        return try await ask(request, at: endpoint, within: limit)
     }
 
     /// Reads up to 4 MiB from a file of a snapshot, and verifies the checksum.
@@ -78,15 +72,8 @@ extension KVClient {
         on endpoint: Endpoint,
         within limit: Duration
     ) async throws(ClientError) -> LogPiece {
-        func request(splits: Bool?) -> AdminRequest<ChecksummedBytes> {
-            AdminRequest(\.backups.readLog, query: ["group": group, "from": index, "splits": splits])
-        }
-        let bytes: [UInt8]
-        do { bytes = try await checked(request(splits: true), endpoint, limit) } catch {
-            // A node that is too old to support shard splits refuses the parameter.
-            guard case .httpStatus(400, _) = error else { throw error }
-            bytes = try await checked(request(splits: nil), endpoint, limit)
-        }
+        let request = AdminRequest(\.backups.readLog, query: ["group": group, "from": index, "splits": true])
+        let bytes = try await checked(request, endpoint, limit)
         guard bytes.count >= 16 else {
             throw .protocolViolation("\(endpoint): the log response is too short (\(bytes.count) bytes)")
         }
@@ -96,7 +83,7 @@ extension KVClient {
         return LogPiece(last: number(0), applied: number(8), bytes: Array(bytes[16...]))
     }
 
-    /// Reads the users, stored settings and eviction rules for a backup; nil if the node is too old to supply them.
+    /// Reads the users, stored settings and eviction rules for a backup; the result is never nil.
     ///
     /// `stale` reads the node's own copy, which works without a majority.
     /// - Throws: `ClientError`; `.httpStatus(503, …)` if the node cannot reach a majority of group 0.
@@ -105,20 +92,23 @@ extension KVClient {
         stale: Bool = false,
         within limit: Duration
     ) async throws(ClientError) -> [UInt8]? {
-        do {
-            return try await checked(AdminRequest(\.backups.readState, query: ["stale": stale]), endpoint, limit)
-        } catch {
-            if case .httpStatus(404, let message) = error, message.contains("unknown path") { return nil }
-            throw error
-        }
+        try await clusterState(on: endpoint, stale: stale, within: limit)
+    }
+
+    package func clusterState(
+        on endpoint: Endpoint,
+        stale: Bool,
+        within limit: Duration
+    ) async throws(ClientError) -> [UInt8] {
+        try await checked(AdminRequest(\.backups.readState, query: ["stale": stale]), endpoint, limit)
     }
 
     /// Reads the cluster's current state, and then the time at which its eviction rules last changed.
     package func readDatedState(
         on endpoint: Endpoint,
         within limit: Duration
-    ) async throws(ClientError) -> (bytes: [UInt8], rulesSinceMs: UInt64?)? {
-        guard let bytes = try await readClusterState(on: endpoint, within: limit) else { return nil }
+    ) async throws(ClientError) -> (bytes: [UInt8], rulesSinceMs: UInt64?) {
+        let bytes = try await clusterState(on: endpoint, stale: false, within: limit)
         return (bytes, try await ask(.status, at: endpoint, within: limit).evictionRulesSinceMs)
     }
 

@@ -34,7 +34,7 @@ extension KVClient {
     /// - Throws: `ClientError` if no node answers.
     public func hotKeys(top: Int = 10, windowSeconds: Int = 10) async throws(ClientError) -> HotKeys {
         let request = AdminRequest(\.data.hotKeys, query: ["top": top, "window": windowSeconds])
-        return try await askAnyNode(request, about: "hot keys")
+        return try await askAnyNode(request)
     }
 
     /// Finds the largest keys and the space by prefix; for administrators.
@@ -61,7 +61,7 @@ extension KVClient {
         while !Task.isCancelled {
             let report: BigKeys
             do throws(ClientError) {
-                report = try await askAnyNode(request, about: "big keys")
+                report = try await askAnyNode(request)
             } catch {
                 guard case .timedOut = error, retriesLeft > 0 else { throw error }
                 retriesLeft -= 1
@@ -75,11 +75,8 @@ extension KVClient {
         throw .closed
     }
 
-    /// Returns the first answer, and skips nodes that are down or too old.
-    private func askAnyNode<Value>(
-        _ request: AdminRequest<Value>,
-        about topic: String
-    ) async throws(ClientError) -> Value {
+    /// Returns the first answer, and skips nodes that are down.
+    private func askAnyNode<Value>(_ request: AdminRequest<Value>) async throws(ClientError) -> Value {
         // A node may take two seconds to answer, because it waits for the other nodes.
         let limit = max(configuration.requestTimeout, .seconds(3))
         var failure = ClientError.noHTTPEndpoint
@@ -89,7 +86,7 @@ extension KVClient {
             } catch {
                 if case .httpStatus(400, _) = error { throw error }
                 if error.isAboutLogin { throw error }
-                failure = failure.orBetter(error.namingOldVersion(without: "a search for \(topic)"))
+                failure = failure.orBetter(error)
             }
         }
         throw failure

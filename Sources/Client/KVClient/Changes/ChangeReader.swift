@@ -82,13 +82,9 @@ package struct ChangeReader: Sendable {
         if answer.status == 410, let body = try? JSONDecoder().decode(Compacted.self, from: Data(answer.body)) {
             return .compacted(oldest: ChangePosition(body.oldest))
         }
-        do throws(ClientError) {
-            let page: ChangePage = try KVClient.decode(answer, endpoint)
-            (position, isConnected) = (page.position, true)
-            if page.events.isEmpty || start.duration(to: .now) < http.attemptTimeout { timeouts = 0 }
-            return .page(page)
-        } catch {
-            throw error.namingOldVersion(without: "the change stream")
-        }
+        let page: ChangePage = try KVClient.decode(answer, endpoint)
+        (position, isConnected) = (page.position, true)
+        if page.events.isEmpty || start.duration(to: .now) < http.attemptTimeout { timeouts = 0 }
+        return .page(page)
     }
 }

@@ -52,12 +52,6 @@ extension ClientError {
         default: isAboutLogin ? self : later
         }
     }
-
-    /// Turns a 404 for an unknown path into an error saying that the node is too old for `feature`.
-    func namingOldVersion(without feature: String) -> ClientError {
-        guard case .httpStatus(404, let message) = self, message.contains("unknown path") else { return self }
-        return .httpStatus(404, message: "not_found: the node runs a version without \(feature); upgrade all nodes")
-    }
 }
 
 extension ClientError: CustomStringConvertible {

@@ -192,13 +192,7 @@ extension KVClient {
                 }
             }
         }
-        do throws(ClientError) {
-            try await openSession(for: key, retryingUntil: deadline)
-        } catch {
-            // Older nodes reject per-slot sessions, so fall back to a general session.
-            guard case .rejected(code: "ERR", message: _) = error else { throw error }
-            try await openSession(for: nil, retryingUntil: deadline)
-        }
+        try await openSession(for: key, retryingUntil: deadline)
     }
 
     private func openSession(

@@ -56,7 +56,6 @@ extension KVClient {
         let answer = try await http.read(path)
         guard answer.status == 200 else {
             let message = HTTPAccess.message(answer)
-            // Check the error code, because an older node without this route also answers 404.
             if answer.status == 404, message.hasPrefix("key_not_found") { return nil }
             throw .httpStatus(answer.status, message: message)
         }
@@ -69,7 +68,7 @@ extension KVClient {
 
     /// Reads only the stored pages of a long string.
     ///
-    /// Returns nil if `page(ofLongString:)` must read it instead: it is dense, it has changed, or the node is older.
+    /// Returns nil if `page(ofLongString:)` must read it instead: it is dense, or it has changed.
     package func sparseString(
         of key: [UInt8],
         _ consistency: Consistency
@@ -102,7 +101,7 @@ extension KVClient {
         if HTTPAccess.canBePath(key) { return try await http.get(key, consistency) }
         guard let (string, _) = try await sparseString(of: key, consistency) else {
             let problem = "cannot read the long string \(escapedText(key)) over HTTP"
-            throw .unavailable("\(problem); stop its writers, and upgrade the nodes")
+            throw .unavailable("\(problem); stop its writers, and try again")
         }
         return string.whole
     }

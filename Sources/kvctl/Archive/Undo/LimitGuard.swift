@@ -3,7 +3,7 @@ import KVRedisFormat
 
 /// Keeps an undo within the limits of the eviction rules.
 ///
-/// A cache would accept the writes and evict other keys. And older nodes check only the connection's database.
+/// A cache would accept the writes and evict other keys.
 struct LimitGuard {
     private let mayEvict: Bool
     /// The node's `INFO memory` before the first write.
