@@ -98,8 +98,10 @@ struct RecordReaderTests {
         }
     }
 
-    @Test func `keys and values of TSV are bytes, not text`() throws {
-        let records = try Self.read([0xff, 0, 0x80, 9, 0xc3, 10], Self.tsv)
+    @Test func `keys and values of TSV may be bytes instead of text`() throws {
+        var binary = Self.tsv
+        binary.encoding = .bytes
+        let records = try Self.read([0xff, 0, 0x80, 9, 0xc3, 10], binary)
         #expect(records == [Record(ordinal: 0, line: 1, key: [0xff, 0, 0x80], value: [0xc3])])
     }
 
