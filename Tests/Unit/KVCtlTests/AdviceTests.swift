@@ -23,6 +23,8 @@ import Testing
 
     @Test(arguments: [
         "2026-03-01T12:00:00", "2026-03-01T12:00:00+24:00", "2026-03-01T12:00:00+01:60", "1970-01-01T00:00:00+01:00",
+        "2026-02-29T12:00:00Z", "2026-04-31T12:00:00Z", "2026-13-01T12:00:00Z", "2026-00-10T12:00:00Z",
+        "2026-03-00T12:00:00Z",
     ])
     func `shows the usage of the command that got an invalid time`(_ time: String) throws {
         let message = try usage("snapshot drill backups --until \(time)")

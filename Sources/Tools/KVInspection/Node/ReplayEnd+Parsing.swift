@@ -1,3 +1,5 @@
+import Glibc
+
 extension WALReplay.ReplayEnd {
     /// Parses an index (`1234`), milliseconds since 1970 (`time:1772366400000`) or an RFC 3339 time.
     ///
@@ -18,20 +20,18 @@ extension WALReplay.ReplayEnd {
     private static func milliseconds(_ text: String) -> UInt64? {
         let pattern = #/(\d{4})-(\d\d)-(\d\d)[Tt ](\d\d):(\d\d):(\d\d)(?:\.(\d{1,9}))?([Zz]|[+-]\d\d:\d\d)/#
         guard let match = text.wholeMatch(of: pattern), let offset = offsetMinutes(match.output.8),
-            let year = Int64(match.output.1), let month = Int64(match.output.2), let day = Int64(match.output.3),
+            let year = Int32(match.output.1), let month = Int32(match.output.2), let day = Int32(match.output.3),
             let hour = Int64(match.output.4), let minute = Int64(match.output.5), let second = Int64(match.output.6),
-            (1...12).contains(month), (1...31).contains(day), hour < 24, minute < 60, second <= 60, year >= 1970
+            hour < 24, minute < 60, second <= 60, year >= 1970
         else { return nil }
-        // Howard Hinnant's `days_from_civil`. Its year starts in March, so that the leap day comes last.
-        let shifted = month <= 2 ? year - 1 : year
-        let era = shifted / 400
-        let yearOfEra = shifted - era * 400
-        let dayOfYear = (153 * (month + (month > 2 ? -3 : 9)) + 2) / 5 + day - 1
-        let dayOfEra = yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear
-        let days = era * 146_097 + dayOfEra - 719_468
+        var date = tm()
+        (date.tm_year, date.tm_mon, date.tm_mday) = (year - 1_900, month - 1, day)
+        let midnight = Int64(timegm(&date))
+        // `timegm` moves a day that does not exist, such as February 30, into another month.
+        guard date.tm_mon == month - 1 else { return nil }
         let fraction = String((match.output.7.map(String.init) ?? "0").prefix(3))
         let padded = Int64(fraction + String(repeating: "0", count: 3 - fraction.count)) ?? 0
-        let total = (((days * 24 + hour) * 60 + minute - offset) * 60 + second) * 1000 + padded
+        let total = (midnight + (hour * 60 + minute - offset) * 60 + second) * 1000 + padded
         return UInt64(exactly: total)
     }
 
