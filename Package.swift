@@ -202,8 +202,8 @@ let tree: [[Module]] = [
             "KVObjectStore",
             .library,
             [
-                "CCipher", "KVBase", "KVDigest", "KVTrust", "AsyncHTTPClient", "NIOCore", "NIOHTTP1", "NIOPosix",
-                "NIOSSL",
+                "CCipher", "KVBase", "KVDigest", "KVText", "KVTrust", "AsyncHTTPClient", "NIOCore", "NIOHTTP1",
+                "NIOPosix", "NIOSSL",
             ]
         ),
         Module(
@@ -243,7 +243,11 @@ let tree: [[Module]] = [
     ),
     folder(
         "Sources/Protocols",
-        Module("KVAccess", .library, ["CLibCrypt", "KVAdminModel", "KVBase", "KVDigest", "KVRequests", "KVService"]),
+        Module(
+            "KVAccess",
+            .library,
+            ["CLibCrypt", "KVAdminModel", "KVBase", "KVDigest", "KVRequests", "KVService", "KVText"]
+        ),
         Module(
             "KVGRPC",
             .library,

@@ -2,6 +2,7 @@ import KVBase
 import KVDigest
 package import KVRequests
 package import KVService
+import KVText
 
 // Reads ACL rules as clients write them. Passwords are hashed here, on the node that receives them.
 
@@ -54,7 +55,13 @@ extension UserEdit {
     /// Parses rules that are separated by white space.
     package static func parse(_ name: String, text: [UInt8], _ catalog: CommandCatalog) throws(ServiceError) -> UserEdit
     {
-        try parse(name, words: words(in: SavedText.utf8(text)[...]), catalog)
+        try parse(name, words: words(in: decoded(text)[...]), catalog)
+    }
+
+    /// Patterns and passwords may hold any bytes, so only a file with a byte-order mark is text.
+    private static func decoded(_ file: [UInt8]) throws(ServiceError) -> [UInt8] {
+        guard TextEncoding.allCases.compactMap(\.mark).contains(where: file.starts) else { return file }
+        do { return Array(try TextDecoder.text(of: file).utf8) } catch { throw ServiceError(.badRequest, "\(error)") }
     }
 
     /// Parses a `users.acl` file into edits that replace each of its users.
@@ -62,7 +69,7 @@ extension UserEdit {
     /// - Throws: `badRequest` with the number of the first line that is refused.
     package static func parse(file: [UInt8], _ catalog: CommandCatalog) throws(ServiceError) -> [UserEdit] {
         var edits: [UserEdit] = []
-        let lines = SavedText.utf8(file).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+        let lines = try decoded(file).split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         for (index, line) in lines.enumerated() {
             let words = words(in: line)
             guard let first = words.first, first.first != UInt8(ascii: "#") else { continue }

@@ -1,5 +1,6 @@
 import KVBase
 import KVDigest
+import KVText
 
 /// The 32 secret bytes of a key file.
 package struct EncryptionKey: Sendable, CustomStringConvertible, CustomReflectable {
@@ -16,9 +17,11 @@ package struct EncryptionKey: Sendable, CustomStringConvertible, CustomReflectab
         func refusal(_ reason: String) -> ObjectStoreError {
             ObjectStoreError(.invalid, "the key file \(path) \(reason); create a key with 'openssl rand -hex 32'")
         }
-        // `xxd -p` wraps its lines.
-        let text = String(decoding: SavedText.utf8(contents), as: UTF8.self).filter { !$0.isWhitespace }
-        let decoded = [UInt8](hexText: text) ?? Base64.decode(text) ?? Base64.decodeURLSafe(text.prefix { $0 != "=" })
+        // A binary key is seldom text. `xxd -p` wraps its lines.
+        let text: String? = try? TextDecoder.text(of: contents).filter { !$0.isWhitespace }
+        let decoded = text.flatMap { text in
+            [UInt8](hexText: text) ?? Base64.decode(text) ?? Base64.decodeURLSafe(text.prefix { $0 != "=" })
+        }
         if let decoded, decoded.count == SealFormat.keySize {
             bytes = decoded
         } else if contents.count >= SealFormat.keySize,

@@ -1,4 +1,5 @@
 import KVBase
+import KVText
 
 /// An access key, which no description or reflection shows.
 package struct S3Credentials: Sendable, Equatable, CustomStringConvertible, CustomReflectable {
@@ -27,7 +28,9 @@ package struct S3Credentials: Sendable, Equatable, CustomStringConvertible, Cust
     package init(file contents: [UInt8], path: String, profile: String?) throws(ObjectStoreError) {
         var profiles: [String: [String: String]] = [:]
         var section = "default"
-        for line in String(decoding: SavedText.utf8(contents), as: UTF8.self).split(whereSeparator: \.isNewline) {
+        let text: String
+        do { text = try TextDecoder.text(of: contents) } catch { throw ObjectStoreError(.invalid, "\(path): \(error)") }
+        for line in text.split(whereSeparator: \.isNewline) {
             let line = line.trimmed
             if line.hasPrefix("[") {
                 let name = line.dropFirst().prefix { $0 != "]" }.trimmed

@@ -1,6 +1,7 @@
 import AsyncHTTPClient
 import Glibc
 import KVBase
+import KVText
 import KVTrust
 import NIOCore
 import NIOHTTP1
@@ -27,7 +28,11 @@ final class S3Transport: Sendable {
         options.httpVersion = .http1Only
         var tls = TLSConfiguration.outgoing
         if let caFile {
-            let text = SavedText.utf8(try await FileTransfer.readSettings(caFile).bytes)
+            let file = try await FileTransfer.readSettings(caFile).bytes
+            let text: [UInt8]
+            do { text = Array(try TextDecoder.text(of: file).utf8) } catch {
+                throw ObjectStoreError(.invalid, "\(caFile): \(error); give the storage's CA in PEM format")
+            }
             guard !text.isEmpty, let roots = try? NIOSSLCertificate.fromPEMBytes(text), !roots.isEmpty else {
                 throw ObjectStoreError(.invalid, "\(caFile) holds no certificate; give the storage's CA in PEM format")
             }
