@@ -92,8 +92,6 @@ package enum PlantedBug: UInt8, CaseIterable, Sendable {
     case collectorOverlooksRename = 31
     /// Other writes can enter the log after a program has run but before its result is logged.
     case releasesExecutorEarly = 32
-    /// Collection commands are logged before all members have confirmed support for them.
-    case logsCollectionsEarly = 33
     /// A shard skips its part of a multi-shard entry if one of the other shards has changed in the meantime.
     case decidesConditionsAtApply = 34
     /// The leader executor proposes its results although another node became leader while they were being computed.

@@ -110,10 +110,10 @@ enum Schema {
         .count(
             "cluster.feature_level",
             \.cluster.featureLevel,
-            String(FeatureLevel.sequences),
-            1...Int(FeatureLevel.sequences),
+            String(FeatureLevel.newest),
+            1...Int(FeatureLevel.newest),
             "The feature level at which a new cluster starts; at least 3 if placement is on. It is read when the "
-                + "cluster is created. Lower it only if nodes of an earlier release must be able to join."
+                + "cluster is created. A value below \(FeatureLevel.floor) counts as \(FeatureLevel.floor)."
         ),
     ]
 

@@ -243,16 +243,6 @@ package struct ControllerState: Sendable, Equatable {
         return .applied
     }
 
-    /// The command that raises the feature level to the highest that all members support, up to `levelMax`.
-    ///
-    /// Nil if a member's level is unknown, or if the level would not rise.
-    package func rise(supported levels: [NodeID: UInt32], atMost levelMax: UInt32 = .max) -> ControllerCommand? {
-        guard cluster != nil, nodes.keys.allSatisfy({ levels[$0] != nil }),
-            let common = nodes.keys.compactMap({ levels[$0] }).min().map({ min($0, levelMax) }), common > featureLevel
-        else { return nil }
-        return .levelRaised(common)
-    }
-
     private mutating func raise(to level: UInt32) -> Outcome {
         guard cluster != nil else { return .refused("the cluster is not initialized yet") }
         guard level > featureLevel else { return .unchanged }

@@ -58,7 +58,7 @@ package struct BackupAssembly: Sendable {
         do throws(FileError) {
             try folder.fileSystem.createDurableDirectory(folder.path)
         } catch { throw BackupError(error) }
-        try folder.replaceLogIndex(record, of: manifest)
+        try folder.replaceLogIndex(record)
         try folder.replace(BackupManifest.fileName, with: bytes)
         return manifest
     }

@@ -32,14 +32,9 @@ extension BackupManifest {
             groups: groups.filter { !$0.tablets.isEmpty }.ordered { $0.group < $1.group }
         )
         if snapshots.allSatisfy({ $0.replicas != nil }) { replicas = first.replicas }
-        setFormat(
-            atLeast: format,
-            etcd: snapshots.contains(where: \.hasEtcd),
-            longStrings: snapshots.contains(where: \.hasLongStrings),
-            extendedTables: snapshots.contains(where: \.hasExtendedTables)
-        )
+        if snapshots.contains(where: \.hasEtcd) { includesEtcd = true }
         guard tablets.contains(where: { $0.slots != nil }) else { return }
-        (format, initialShardCount, shardCount) = (max(format, Self.formatWithSplits), shardCount, tablets.count)
+        (initialShardCount, shardCount) = ( shardCount, tablets.count)
         for (position, group) in self.groups.enumerated() {
             for (number, tablet) in group.tablets.enumerated() {
                 self.groups[position].tablets[number].slots = coverage.slots(of: tablet.shard).map { .init($0) }

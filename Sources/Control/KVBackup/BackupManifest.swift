@@ -87,19 +87,10 @@ package struct BackupManifest: Codable, Equatable, Sendable {
         package var tail: Position?
     }
 
-    /// The format of a backup without `rounds`, which older releases can restore too.
-    package static let formatNumber = 1
-    static let formatWithRounds = 2
-    /// Older releases would lose the writes to a shard that moves within the tail.
-    static let formatWithTail = 3
-    /// Older releases would compute each shard's slots from the number of shards.
-    static let formatWithSplits = 4
-    /// Older releases would restore an etcd keyspace without advancing its revision.
-    static let formatWithEtcd = 5
-    /// Older releases cannot read strings in pages, or the requests that write them.
-    static let formatWithLongStrings = 6
-    /// Older releases cannot read value files or partitioned indexes.
-    static let formatWithExtendedTables = 7
+    /// The format of feature level 14, which is the only one that is written.
+    package static let formatNumber = 7
+    /// This format implies `includesEtcd`.
+    private static let formatWithEtcd = 5
     package static let fileName = "manifest.json"
 
     package var format = BackupManifest.formatNumber
@@ -123,11 +114,11 @@ package struct BackupManifest: Codable, Equatable, Sendable {
     package var replicas: Int?
     /// Nil if no transaction across groups had run.
     package var rounds: Rounds?
-    /// Nil if the backup has no tail, or if format 2 can describe it.
+    /// Nil if the backup has no tail, or if `rounds` and the groups describe it.
     package var tail: Tail?
     /// Whether the backup has a file with users and settings; nil in backups of earlier releases.
     package var hasClusterState: Bool?
-    /// True if the backup has an etcd keyspace but a newer format than `formatWithEtcd`, and otherwise nil.
+    /// True if the backup has an etcd keyspace, and otherwise nil.
     var includesEtcd: Bool?
 
     /// The nodes that supplied the backup, formatted for display, such as "nodes 1, 4".
@@ -144,16 +135,6 @@ package struct BackupManifest: Codable, Equatable, Sendable {
 
     /// Whether the tablets or the tail have an etcd keyspace.
     package var hasEtcd: Bool { format == Self.formatWithEtcd || includesEtcd == true }
-    /// Whether the tablets or the tail may have strings in pages.
-    package var hasLongStrings: Bool { format >= Self.formatWithLongStrings }
-    package var hasExtendedTables: Bool { format >= Self.formatWithExtendedTables }
-
-    /// Sets the oldest format that keeps out the releases without these features.
-    mutating func setFormat(atLeast usual: Int, etcd: Bool, longStrings: Bool, extendedTables: Bool) {
-        format = longStrings ? Self.formatWithLongStrings : etcd ? Self.formatWithEtcd : usual
-        if extendedTables { format = Self.formatWithExtendedTables }
-        includesEtcd = format > Self.formatWithEtcd && etcd ? true : nil
-    }
 
     package var tablets: [Tablet] { groups.flatMap(\.tablets) }
 
@@ -189,7 +170,7 @@ extension BackupManifest {
     /// Decodes a manifest, and validates the names and numbers that a restore will use.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithExtendedTables, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatNumber, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 

@@ -166,7 +166,7 @@ package struct BackupWriter: Sendable {
             var index = BackupLogIndex(manifest: CRC32C.checksum(bytes))
             index.files = tail
             for group in manifest.groups { index.note(group.group, reaches: manifest.createdAtMs) }
-            try folder.replaceLogIndex(index, of: manifest)
+            try folder.replaceLogIndex(index)
         }
         do throws(FileError) {
             for group in manifest.groups {

@@ -7,7 +7,7 @@ package import KVService
 
 extension Node: AccessAdministration, BackupService, OverviewService {
     package func change(_ command: AccessCommand, completion: @escaping @Sendable (ServiceError?) -> Void) {
-        guard command.requiredFeature != nil else { return control.users.change(command, completion: completion) }
+        guard command.requiredLevel > 0 else { return control.users.change(command, completion: completion) }
         control.ruleChanges.submit(command) { result in
             if case .failure(let error) = result { completion(error) } else { completion(nil) }
         }

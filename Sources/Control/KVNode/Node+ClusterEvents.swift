@@ -14,7 +14,7 @@ extension Node {
         core.home.execute { [weak self] in
             self?.control.membership.syncPeers()
             self?.control.replicaKeeper.syncGroups()
-            self?.requests.router.retryGate()
+            self?.requests.router.retryWaiting()
             self?.requests.retentionKeeper.pursueRetention(trims: false)
             self?.control.evictionKeeper.pursueRules()
             self?.recordKeeper.publish()

@@ -95,24 +95,18 @@ extension Node: GroupObserver {
 
     package func knowsRanges(of group: GroupReplica) -> Bool { core.cluster.knowsRanges(of: group) }
 
-    package var mayHaveRounds: Bool {
-        core.cluster.featureLevel >= FeatureLevel.transactions && core.controller.hasFurtherGroups
-    }
+    package var mayHaveRounds: Bool { core.controller.hasFurtherGroups }
 
     package func coordinate(_ request: RoutedRequest, origin: Origin) {
         assert(core.home.isCurrentOrIdle)
         requests.coordinator.add(request, origin: origin)
     }
 
-    package func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool {
+    package func passToCoordinator(_ request: RoutedRequest, origin: Origin) {
         requests.coordinator.passOn(request, origin: origin)
     }
 
     package func isRunning(_ round: RoundID) -> Bool { requests.coordinator.isRunning(round) }
-
-    package var coordinatorHeedsFullDisks: Bool {
-        core.cluster.connected.values.allSatisfy { $0.featureLevel > FeatureLevel.etcd }
-    }
 
     package func entryApplied(_ group: GroupReplica, _ entry: Entry) {
         assert(core.home.isCurrentOrIdle)
@@ -148,8 +142,6 @@ extension Node: GroupObserver {
         core.messages.invalidateAll(at: nodes)
     }
 
-    package var hasLargeWrites: Bool { core.cluster.hasLargeWrites }
-
     package func spannedSlots(_ group: GroupReplica, count: Int) { requests.router.spannedSlots(group, count: count) }
 
     package func reroute(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
@@ -167,10 +159,6 @@ extension Node: GroupObserver {
         assert(core.home.isCurrentOrIdle)
         requests.router.shardMoves(bytes, item: item, origin: origin)
     }
-
-    package func requestLargeWrites() throws(ServiceError) -> Bool { try requests.router.requestLargeWrites() }
-
-    package func requestLongStrings(toHold bytes: Int) { requests.router.requestLongStrings(toHold: bytes) }
 
     package func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool {
         requests.router.admitsReply(of: bytes, to: request, origin)

@@ -18,8 +18,6 @@ extension Node: KeyValueService {
 
     package var trafficSampler: TrafficSampler? { control.keyUsage.sampler }
 
-    package var featureLevel: UInt8 { core.cluster.featureLevel }
-
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         requests.router.submit(batch, to: sink)
     }

@@ -133,7 +133,7 @@ extension Node {
         if core.lifecycle.isFormed { control.sleepWatch.tick(count, now: now) }
         requests.router.retryWaiting()
         requests.router.retryHeld()
-        requests.router.retryGate()
+        control.levelKeeper.pursueFloor(now: now)
         core.turnEnd.ask()
     }
 

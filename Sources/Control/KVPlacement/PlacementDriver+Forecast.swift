@@ -66,10 +66,6 @@ extension PlacementDriver {
         }
         if future.state.zoneRoles != present.state.zoneRoles {
             plan.notes += future.state.notesOnRoles(since: present.state)
-        } else if present.state.featureLevel < FeatureLevel.splits, future.state.featureLevel >= FeatureLevel.splits {
-            plan.notes.append(
-                "The first split raises the feature level, so earlier releases can no longer open the data."
-            )
         }
         if isPaused {
             plan.notes.append("Placement is paused: the driver begins no step until 'kvctl placement resume'.")
@@ -79,7 +75,7 @@ extension PlacementDriver {
             let use = present.multiSlotAge.map {
                 "The last request over several slots was \(Words.time($0 * 1_000_000)) ago."
             }
-            plan.notes += present.costsOfDividing
+            plan.notes.append(DividingCosts.text)
             if let use { plan.notes.append(use) }
         }
         return (plan, future.state)
@@ -96,9 +92,6 @@ extension ControllerState {
         var notes: [String] = []
         if before.placement == nil, let placement {
             notes.append("This turns placement on with \(placement.replicas) replicas. It cannot be turned off again.")
-        }
-        if featureLevel > before.featureLevel {
-            notes.append("This raises the feature level, so earlier releases can no longer open the data.")
         }
         let empty = zoneRoles.standby.subtracting(before.zoneRoles.standby).subtracting(nodes.values.map(\.zone))
         for zone in empty.ordered() {

@@ -138,18 +138,13 @@ extension Situation {
     }
 
     /// A warning that an added node will get no data, because the only data group may not be divided.
-    ///
-    /// If nothing prevents dividing, the warning instead names the members that are too old for transactions across
-    /// groups.
     package var noteOnDividing: String? {
         // A node that has not joined yet may be in the standby.
         let voterCount = state.zoneRoles.standby.isEmpty ? state.voters.count : state.joinedVoters.count
-        guard state.placement != nil, voterCount > replicas else { return nil }
-        let upgrade = DividingCosts.warning(about: oldNodes)
-        guard !state.hasFurtherGroups else { return upgrade }
+        guard state.placement != nil, voterCount > replicas, !state.hasFurtherGroups else { return nil }
         let never = "the cluster has one group and placement.divide is never. Set it to ask or auto to use more nodes"
         return (settings.divide == .never ? never : questionOnDividing).map {
             "further nodes add no capacity yet: " + $0
-        } ?? upgrade
+        }
     }
 }

@@ -12,12 +12,6 @@ extension Situation {
         let roles = try roles(after: change)
         guard roles != state.zoneRoles else { return [] }
         var commands: [ControllerCommand] = []
-        if state.featureLevel < featureLevelMax, case .standby = change {
-            // A later rise would need every node of the standby to be connected.
-            commands.append(.levelRaised(featureLevelMax))
-        } else if state.featureLevel < FeatureLevel.zoneRoles {
-            commands.append(.levelRaised(UInt32(FeatureLevel.zoneRoles)))
-        }
         if state.placement == nil { commands.append(try commandToTurnPlacementOn(for: roles)) }
         // With a standby, the driver has recorded the zones already, unless they were refused.
         for (id, node) in state.nodes.ordered(by: { $0.key < $1.key }) where zone(of: id) != node.zone {

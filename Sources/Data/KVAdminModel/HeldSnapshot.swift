@@ -66,8 +66,6 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
         public let hasEtcd: Bool?
         /// True if the shard has stored a string in pages, and otherwise nil.
         public let hasLongStrings: Bool?
-        /// True if a table has a partitioned index or refers to value files, and otherwise nil.
-        public let hasExtendedTables: Bool?
 
         package init(
             shard: ShardID,
@@ -81,8 +79,7 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             lastRound: Round?,
             slots: Range<Int>? = nil,
             hasEtcd: Bool = false,
-            hasLongStrings: Bool = false,
-            hasExtendedTables: Bool = false
+            hasLongStrings: Bool = false
         ) {
             self.shard = shard.rawValue
             self.epoch = epoch.rawValue
@@ -96,7 +93,6 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
             self.slots = slots.map(Slots.init)
             self.hasEtcd = hasEtcd ? true : nil
             self.hasLongStrings = hasLongStrings ? true : nil
-            self.hasExtendedTables = hasExtendedTables ? true : nil
         }
     }
 
@@ -144,7 +140,6 @@ public struct HeldSnapshot: Codable, Equatable, Sendable {
     package var hasEtcd: Bool { groups.contains { $0.tablets.contains { $0.hasEtcd == true } } }
 
     package var hasLongStrings: Bool { groups.contains { $0.tablets.contains { $0.hasLongStrings == true } } }
-    package var hasExtendedTables: Bool { groups.contains { $0.tablets.contains { $0.hasExtendedTables == true } } }
 
     package init(
         id: String,

@@ -53,12 +53,8 @@ package final class GatheringSink: ReplySink {
     private struct State {
         var replies: [Result<OwnedReply, ServiceError>?]
         var missing: Int
-        var bytesLeft: Int
         var charges: [ReplyCharge] = []
     }
-
-    /// The error returned in place of replies once the values together exceed `bytesMax`.
-    package static let overflow = ServiceError(.tooLarge, "the values are too large together; read fewer at a time")
 
     private let state: Mutex<State>
     private let writers: Writers?
@@ -67,11 +63,10 @@ package final class GatheringSink: ReplySink {
     /// Calls `completion` with `count` replies in tag order; `count` must be positive.
     package init(
         count: Int,
-        bytesMax: Int = .max,
         writers: Writers? = nil,
         _ completion: @escaping @Sendable ([Result<OwnedReply, ServiceError>]) -> Void
     ) {
-        state = Mutex(State(replies: Array(repeating: nil, count: count), missing: count, bytesLeft: bytesMax))
+        state = Mutex(State(replies: Array(repeating: nil, count: count), missing: count))
         (self.writers, self.completion) = (writers, completion)
     }
 
@@ -93,15 +88,7 @@ package final class GatheringSink: ReplySink {
         let all = state.withLock { state -> [Result<OwnedReply, ServiceError>]? in
             precondition(tag < UInt64(state.replies.count), "tag \(tag) of \(state.replies.count) requests")
             precondition(state.replies[Int(tag)] == nil, "a second reply for tag \(tag)")
-            state.bytesLeft -= (try? result.get())?.value?.count ?? 0
-            state.replies[Int(tag)] = state.bytesLeft < 0 ? .failure(Self.overflow) : result
-            if state.bytesLeft < 0 {
-                // The batch has failed, so free its values without waiting for the remaining replies.
-                for index in state.replies.indices where !state.charges.isEmpty && state.replies[index] != nil {
-                    state.replies[index] = .failure(Self.overflow)
-                }
-                state.charges = []
-            }
+            state.replies[Int(tag)] = result
             state.missing -= 1
             return state.missing == 0 ? state.replies.compactMap { $0 } : nil
         }

@@ -14,17 +14,13 @@ package protocol ClusterService: AnyObject, Sendable {
 
     /// Changes a record of group 0, which may hold up to 64 KiB.
     ///
-    /// `edit` runs again if a concurrent change commits first, or if a reply is lost. The first change raises the
-    /// feature level. After a success, this node's observers have seen the change, unless the node has lost contact
-    /// with group 0.
+    /// `edit` runs again if a concurrent change commits first, or if a reply is lost. After a success, this node's
+    /// observers have seen the change, unless the node has lost contact with group 0.
     func change(
         record name: String,
         _ edit: @escaping @Sendable ([UInt8]) throws -> [UInt8],
         completion: @escaping @Sendable (ServiceError?) -> Void
     )
-
-    /// Finds out whether this node and all connected nodes support a feature level, which need not be in use yet.
-    func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void)
 
     /// Registers the handler for the requests that other nodes send to `service`.
     func serve(_ service: String, with handler: @escaping Handler)

@@ -102,9 +102,6 @@ package protocol KeyValueService: ChangeService {
     /// The sampler to which client sessions offer their requests; nil if there is none.
     var trafficSampler: TrafficSampler? { get }
 
-    /// The cluster's feature level as this node knows it.
-    var featureLevel: UInt8 { get }
-
     /// This node's view of which shard and group own each slot.
     var shardLayout: ShardLayout { get }
 
@@ -145,10 +142,9 @@ extension KeyValueService {
     package var usage: (any UsageService)? { nil }
     package var trafficSampler: TrafficSampler? { nil }
     package var clusterService: (any ClusterService)? { nil }
-    package var featureLevel: UInt8 { FeatureLevel.applications }
     package var shardLayout: ShardLayout { ShardLayout() }
     /// The policy for a batch of this node's clients.
-    package var stringPolicy: StringPolicy { StringPolicy(requestLimits.strings, featureLevel: featureLevel) }
+    package var stringPolicy: StringPolicy { StringPolicy(requestLimits.strings) }
 
     package func uploadService(for key: UnsafeRawBufferPointer) throws(ServiceError) -> any KeyValueService { self }
 
@@ -172,9 +168,6 @@ extension KeyValueService {
         tag: UInt64,
         _ start: @escaping @Sendable (ReplyCharge?) -> Void
     ) { start(nil) }
-
-    /// Whether all members are known to support collections; until they do, no collection can be stored.
-    package var hasCollections: Bool { featureLevel >= FeatureLevel.collections }
 
     /// By default, a service counts exactly.
     package func estimateKeys(

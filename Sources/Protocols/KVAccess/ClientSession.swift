@@ -465,6 +465,5 @@ package final class ClientSession: KeyValueService {
     }
 
     package var requestLimits: RequestLimits { service.requestLimits }
-    package var featureLevel: UInt8 { service.featureLevel }
     package var shardLayout: ShardLayout { service.shardLayout }
 }

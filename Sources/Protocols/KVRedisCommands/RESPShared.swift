@@ -130,14 +130,13 @@ package final class RESPShared: Sendable {
     let rates: TrafficRates
     let oversight: Oversight
     let scripts = ScriptCache()
-    let scriptGate = ScriptGate()
     let dumpTurns = DumpTurns()
     let slicedKeyTurns: Turns
     let spanningScripts = SpanningScripts()
     let scriptSenders = AnswerRoom.Senders()
     let loadedScripts = Mutex(LoadedScripts())
     /// Serializes changes to the stored scripts.
-    let scriptStoreGate = ScriptGate()
+    let scriptStoreTurns = Turns(weightMax: 1)
     /// Counts scripts that were aborted for exceeding a limit.
     let scriptOverruns: Counter
     let dataLimitRefusals: Counter

@@ -14,10 +14,6 @@ import Synchronization
 package final class PeerCalls: @unchecked Sendable {
     /// The largest payload of a question, an answer or a notice; it fits in one frame.
     package static let callBytesMax = Limits.entryBytesMax
-    /// The lowest feature level that supports peer calls.
-    ///
-    /// An older node closes the connection if it receives a call.
-    private static let levelOfCalls: UInt32 = 3
     private static let pendingIntervalNanoseconds: UInt64 = 1_000_000_000
 
     private let settings: NodeSettings
@@ -45,11 +41,6 @@ package final class PeerCalls: @unchecked Sendable {
         openCalls = OpenCalls(firstID: firstID)
     }
 
-    /// Whether `node` is the local node, or a connected peer that supports calls.
-    package func canCall(_ node: NodeID) -> Bool {
-        node == settings.node || cluster.connected[node]?.featureLevel ?? 0 >= Self.levelOfCalls
-    }
-
     /// Sends a question to a node, which may be the local node.
     ///
     /// Call this method on the home scheduler. `completion` runs there exactly once, and never before this method
@@ -62,9 +53,8 @@ package final class PeerCalls: @unchecked Sendable {
         completion: @escaping CallCompletion
     ) {
         func refuse(_ error: ServiceError) { home.execute { completion(.failure(error)) } }
-        guard canCall(node) else {
-            let reason = cluster.isConnected(node) ? "runs an older version; upgrade it" : "is not connected; try again"
-            return refuse(ServiceError(.unavailable, "node \(node) \(reason)"))
+        guard cluster.isReachable(node) else {
+            return refuse(ServiceError(.unavailable, "node \(node) is not connected; try again"))
         }
         guard payload.count <= Self.callBytesMax else { return refuse(Self.oversized(payload)) }
         guard let id = openCalls.makeID(for: node, isWait: topic == .wait) else {
@@ -151,7 +141,7 @@ package final class PeerCalls: @unchecked Sendable {
         } else if UnsentWaits.concerns(call), unsentWaits.first(for: node) != nil {
             unsentWaits.append(call, for: node)
             turnEnd.ask()
-        } else if canCall(node) {
+        } else if cluster.isReachable(node) {
             outbox.add(.call(call), to: node)
             turnEnd.ask()
         }
@@ -205,7 +195,7 @@ package final class PeerCalls: @unchecked Sendable {
     /// Saves a message that the transport refused, if it belongs to a blocked client; `resendWaits` retries it.
     package func noteUnsent(_ call: PeerCall, to node: NodeID) {
         assert(home.isCurrentOrIdle)
-        if UnsentWaits.concerns(call), canCall(node) { unsentWaits.append(call, for: node) }
+        if UnsentWaits.concerns(call), cluster.isReachable(node) { unsentWaits.append(call, for: node) }
     }
 
     /// Retries sending blocked clients' messages that did not fit into a peer's send queue.

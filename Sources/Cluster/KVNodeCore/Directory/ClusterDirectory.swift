@@ -1,5 +1,6 @@
 package import KVBase
 package import KVController
+import KVEnvironment
 package import KVReplication
 package import KVRequests
 package import KVShard
@@ -12,6 +13,7 @@ import Synchronization
 /// SENDABLE: touched on the home scheduler only, except for atomics and locks.
 package final class ClusterDirectory: @unchecked Sendable {
     private let settings: NodeSettings
+    private let clock: any Clock
     private let identity: NodeIdentity
     private let controller: ControllerStateMachine
     private let groups: HostedGroups
@@ -34,8 +36,9 @@ package final class ClusterDirectory: @unchecked Sendable {
     package private(set) var routesByPlacement = false
     package private(set) var holders = GroupHolders()
     package private(set) var sites = Sites()
-    /// Thread-safe copies of the cluster's feature level and shard layout.
-    private let clusterLevel = Atomic<UInt8>(0)
+    /// Whether the stored feature level is too low for this node to serve keys and orders.
+    package private(set) var isBelowFloor = false
+    /// A thread-safe copy of the shard layout.
     private let sharedLayout = Mutex(ShardLayout())
 
     init(
@@ -47,6 +50,7 @@ package final class ClusterDirectory: @unchecked Sendable {
     ) {
         settings = context.settings
         identity = context.identity
+        clock = context.environment.clock
         self.controller = controller
         self.groups = groups
         self.peers = peers
@@ -248,10 +252,7 @@ package final class ClusterDirectory: @unchecked Sendable {
             (map.shard(of: slot), map.locate(slot).group)
         }
         layout.isDivided = controller.hasFurtherGroups
-        layout.hasLeaderExecutor = connected.values.allSatisfy { $0.featureLevel >= FeatureLevel.applications }
-        layout.hasSequences = supports(FeatureLevel.sequences)
         layout.speaksVersion2 = connected.values.allSatisfy { $0.protocolRange.contains(2) }
-        layout.hasCoordinator = hasCoordinator
         layout.plantedBugs = settings.plantedBugs
         sharedLayout.withLock { $0 = layout }
     }
@@ -260,63 +261,27 @@ package final class ClusterDirectory: @unchecked Sendable {
 
     // MARK: Feature levels
 
-    package var featureLevel: UInt8 { clusterLevel.load(ordering: .relaxed) }
-
-    package var hasLargeWrites: Bool { featureLevel >= FeatureLevel.largeWrites }
-
-    /// Whether requests may span groups; the first such request raises the feature level if necessary.
-    package var hasCoordinator: Bool { supports(FeatureLevel.transactions) }
-
-    /// Whether a feature level is in use, or this node and all connected nodes support it.
-    package func supports(_ level: UInt8) -> Bool {
-        featureLevel >= level
-            || (settings.featureLevel >= level && connected.values.allSatisfy { $0.featureLevel >= level })
-    }
-
-    /// The members that did not support transactions across groups when this node last saw them.
-    package var nodesWithoutCoordinator: [NodeID] {
-        guard featureLevel < FeatureLevel.transactions else { return [] }
-        return controller.state.nodes.keys.ordered().filter {
-            ($0 == settings.node ? settings.featureLevel : peers.seenLevels[$0] ?? .max) < FeatureLevel.transactions
-        }
-    }
-
-    /// The command that enables transactions across groups; nil if they are enabled, or a member is unreachable or too
-    /// old.
-    ///
-    /// The command is proposed before a group is added. Raising the feature level needs every member, so if the first
-    /// request across groups had to do it, one dead node could make that request fail.
-    package var riseForDividing: ControllerCommand? {
-        guard featureLevel < FeatureLevel.transactions else { return nil }
-        return try? rise(to: UInt32(FeatureLevel.transactions), for: "transactions across groups")
-    }
-
+    /// Follows a change of group 0's state.
     package func noteFeatureLevel() {
-        clusterLevel.store(UInt8(clamping: controller.state.featureLevel), ordering: .relaxed)
+        isBelowFloor = controller.state.cluster != nil && controller.state.featureLevel < settings.featureLevelMin
         shareLayout()
     }
 
-    /// Returns the command that raises the feature level.
-    ///
-    /// Throws an error that names `feature` unless every member is connected and supports the level.
-    package func rise(to needed: UInt32, for feature: String) throws(ServiceError) -> ControllerCommand {
-        var levels = connected.mapValues(\.featureLevel)
-        levels[settings.node] = settings.featureLevel
-        // Before the first entry of group 0 is applied, the members are unknown, so check the connected nodes.
-        for id in controller.state.nodes.isEmpty ? levels.keys.ordered() : controller.state.nodes.keys.ordered() {
-            guard let level = levels[id] else {
-                throw ServiceError(
-                    .conflict,
-                    "node \(id) is not connected: every member must confirm that it supports \(feature)"
-                )
-            }
-            guard level >= needed else {
-                throw ServiceError(
-                    .conflict,
-                    "node \(id) runs a version that does not support \(feature): upgrade it first"
-                )
-            }
-        }
-        return .levelRaised(needed)
+    /// The lowest feature level that a peer must support.
+    package var peerLevelMin: UInt32 { max(controller.state.featureLevel, settings.featureLevelMin) }
+
+    /// Why this node refuses keys and orders; nil if the cluster has reached the floor of the feature levels.
+    package var floorError: ServiceError? {
+        guard isBelowFloor else { return nil }
+        let older = peers.outdated.nodes(at: clock.monotonicNanoseconds)
+        let remedy =
+            older.isEmpty
+            ? "That needs a majority of the nodes: see 'kvctl status'"
+            : "First stop or upgrade node \(older.map(\.description).joined(separator: ", ")), whose release is too old"
+        return ServiceError(
+            .noLeader,
+            "the cluster has feature level \(controller.state.featureLevel), and node \(settings.node) serves requests"
+                + " once it has raised the level to \(settings.featureLevelMin). \(remedy)"
+        )
     }
 }

@@ -147,9 +147,8 @@ package final class ControllerStateMachine: GroupStateMachine {
     private func applyAccess(_ entry: Entry, _ reply: (Int, borrowing Reply) -> Void) throws {
         let command = try entry.payload.withUnsafeBytes { try AccessCommand($0) }
         var next = access
-        // The leader raises the feature level before it proposes such a command. If the raise failed, refuse the
-        // command, because older nodes could not read the new state.
-        let isTooNew = state.featureLevel < command.requiredFeature?.level ?? 0
+        // Earlier releases logged such a command even if raising the level had failed.
+        let isTooNew = state.featureLevel < command.requiredLevel
         let outcome: AccessState.Outcome =
             isTooNew
             ? .refused(ServiceError(.conflict, "the cluster's feature level was not raised; try again"))

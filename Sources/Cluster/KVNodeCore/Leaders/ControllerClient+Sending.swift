@@ -64,7 +64,7 @@ extension ControllerClient {
     private func target(for repetition: Repetition) -> NodeID {
         guard let leader = cluster.controllerLeader else { return settings.node }
         // A call that cannot be sent fails like one whose connection was lost, so its outcome would count as unknown.
-        if case .harmful = repetition, !calls.canCall(leader) { return settings.node }
+        if case .harmful = repetition, !cluster.isReachable(leader) { return settings.node }
         return leader
     }
 }

@@ -54,6 +54,7 @@ package final class ControllerClient: @unchecked Sendable {
         guard controller.state.cluster != nil, group.hasAppliedItsTerm else {
             throw ServiceError(.noLeader, "the leader of group 0 has just been elected; try again")
         }
+        if let error = cluster.floorError { throw error }
         // Require all earlier commands to be applied. The safety checks see only applied state, and two changes that
         // are each safe can be unsafe together.
         guard group.appliedIndex == group.lastIndex else {
@@ -88,15 +89,6 @@ package final class ControllerClient: @unchecked Sendable {
             command.encoded,
             origin: Origin(sink: CallbackSink { completion($0.error) }, tag: 0, deadline: deadline)
         )
-    }
-
-    /// Proposes to raise the cluster's feature level to `level`, if it is lower.
-    ///
-    /// - Throws: if a member is not known to support `feature`.
-    package func raiseFeatureLevel(to level: UInt8, for feature: String, in group: GroupReplica) throws(ServiceError) {
-        assert(calls.home.isCurrentOrIdle)
-        guard controller.state.featureLevel < level else { return }
-        group.proposeControl(try cluster.rise(to: UInt32(level), for: feature).encoded)
     }
 
     /// Why group 0 cannot accept changes now, as far as this node knows.

@@ -132,6 +132,7 @@ package final class LeaderDirectory: @unchecked Sendable {
     package func unservedError(of group: GroupID) -> ServiceError {
         assert(calls.home.isCurrentOrIdle)
         guard let leader = reachableLeader(of: group) else { return noLeaderError(of: group) }
+        if let error = cluster.floorError { return error }
         let text = "no leader served the request in time, although node \(leader) now leads group \(group)"
         return ServiceError(.noLeader, "\(text); try again, and see the alarms in 'kvctl status'")
     }

@@ -37,6 +37,8 @@ package enum Admission: Equatable {
         var isMember: Bool
         /// Whether another connection already uses the peer's node id.
         var isConnected: Bool
+        /// The lowest feature level that the peer must support.
+        var levelMin: UInt32
         /// The peer's incarnation, if another member has vouched for the peer.
         ///
         /// That member has a newer copy of group 0, so this value overrides the local copy.
@@ -49,11 +51,12 @@ package enum Admission: Equatable {
             controller: ControllerState,
             isMember: Bool,
             isConnected: Bool,
+            levelMin: UInt32,
             introduced: Incarnation? = nil,
             plantedBugs: PlantedBugs = []
         ) {
             (self.identity, self.participation, self.controller) = (identity, participation, controller)
-            (self.isMember, self.isConnected) = (isMember, isConnected)
+            (self.isMember, self.isConnected, self.levelMin) = (isMember, isConnected, levelMin)
             (self.introduced, self.plantedBugs) = (introduced, plantedBugs)
         }
     }
@@ -71,7 +74,7 @@ package enum Admission: Equatable {
             return .refused(state.cluster == nil ? .notConfigured : .notMember)
         }
         if !hello.protocolRange.overlaps(PeerProtocol.supported) { return .refused(.noCommonProtocol) }
-        if hello.featureLevel < state.featureLevel { return .refused(.featureLevelTooLow(needed: state.featureLevel)) }
+        if hello.featureLevel < facts.levelMin { return .refused(.featureLevelTooLow(needed: facts.levelMin)) }
         // Expect the incarnation recorded in group 0. If none is recorded, expect the incarnation from this node's
         // earlier handshake with the peer.
         let replacesItself = state.nodes[hello.node]?.replaces == hello.node
@@ -145,7 +148,7 @@ extension Admission.Refusal {
                 + " upgrade the older node"
         case .featureLevelTooLow(let needed):
             return
-                "node \(peer) supports feature level \(hello.featureLevel), the cluster uses \(needed): upgrade node \(peer)"
+                "node \(peer) supports feature level \(hello.featureLevel), node \(own) needs \(needed): upgrade node \(peer)"
         case .lostData(let known):
             return Self.lostDataPrefix(of: peer, hello.incarnation, knownTo: own) + "\(known): this host lost its data"
                 + " and must not vote. If its disk is only unmounted, mount it. Otherwise move its data directory aside, start it with"

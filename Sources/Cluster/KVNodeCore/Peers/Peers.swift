@@ -19,6 +19,7 @@ package final class Peers {
     package private(set) var unknownCallers = UnknownCallers()
     package private(set) var duplicates: DuplicateProcesses
     package private(set) var related = RelatedClusters()
+    package private(set) var outdated = OutdatedMembers()
     package var sentIntroduction = Introduction()
     /// The most up-to-date list of group 0's voters that a peer has sent.
     package var receivedIntroduction = Introduction()
@@ -36,6 +37,7 @@ package final class Peers {
         seenLevels[hello.node] = hello.featureLevel
         refusals[hello.node] = nil
         related.forget(hello)
+        outdated.forget(hello.node)
     }
 
     /// Marks a node as disconnected, and returns whether it was connected before.
@@ -83,6 +85,7 @@ package final class Peers {
         case .removed: return .removed(reason)
         case .otherCluster: unknownCallers.callsAsMember(hello.node, now: now)
         case .notMember: unknownCallers.callsUnlisted(hello.node, now: now)
+        case .featureLevelTooLow: outdated.note(hello.node, now: now)
         case .lostData: noteOtherIncarnation(hello, now: now)
         default: break
         }

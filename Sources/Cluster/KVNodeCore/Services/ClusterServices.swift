@@ -28,10 +28,6 @@ package final class ClusterServices: ClusterService, @unchecked Sendable {
         completion: @escaping @Sendable (ServiceError?) -> Void
     ) { core.home.perform { [self] in records.change(name, edit, completion) } }
 
-    package func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) {
-        core.home.perform { [self] in completion(core.cluster.supports(level)) }
-    }
-
     package func serve(_ service: String, with handler: @escaping Handler) {
         core.home.perform { [self] in add(service, with: handler) }
     }

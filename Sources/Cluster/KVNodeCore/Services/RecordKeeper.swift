@@ -86,8 +86,6 @@ package final class RecordKeeper: @unchecked Sendable {
         // An unchanged record is not logged. Use a read barrier instead to confirm that no newer leader has changed the
         // record.
         guard bytes != old.bytes else { return control.barrier(finish) }
-        let feature = "lasting settings and scheduled backups"
-        try core.controllerClient.raiseFeatureLevel(to: FeatureLevel.operations, for: feature, in: control)
         core.controllerClient.order(order, control, finish)
     }
 }

@@ -97,16 +97,12 @@ package struct NodeSettings: Sendable {
     package var checkedBytesPerSecond: UInt64 = 4 << 20
     /// The program's version, for `status`.
     package var softwareVersion = "0"
-    /// The highest feature level that this node supports; tests lower it to imitate an older version.
-    package var featureLevel = PeerProtocol.featureLevel
-    /// The feature level that the cluster enables automatically.
-    ///
-    /// A higher level is enabled only when one of its features is first used.
-    package var usualFeatureLevel = PeerProtocol.usualFeatureLevel
+    /// The highest feature level that this node supports; tests change it to imitate another release.
+    package var featureLevel = FeatureLevel.newest
+    /// The floor of the feature levels; tests lower it to imitate an earlier release.
+    package var featureLevelMin = FeatureLevel.floor
     /// The feature level of a new cluster, if all founders support it.
-    ///
-    /// If nil, a cluster with placement starts at the highest level, and any other cluster at `usualFeatureLevel`.
-    package var foundingFeatureLevel: UInt32?
+    package var foundingFeatureLevel = UInt32.max
     /// A move is aborted if its shard stays frozen for longer than this.
     package var moveFreezeNanosecondsMax: UInt64 = 2_000_000_000
     /// Whether clients must authenticate, regardless of the setting in group 0.

@@ -3,12 +3,6 @@ package enum PeerProtocol {
     package static let supported: ClosedRange<UInt32> = 1...2
     /// The version from which forwarded writes and waits may name their `Writers`.
     package static let writers: UInt32 = 2
-    /// The highest feature level that this version supports.
-    package static let featureLevel: UInt32 = 14
-    /// The feature level that a cluster enables automatically.
-    ///
-    /// At this level, nodes can still be downgraded to the previous release.
-    package static let usualFeatureLevel: UInt32 = 1
     /// The name under which a join request lists the host's zone among its addresses.
     package static let zoneName = "node.zone"
 }

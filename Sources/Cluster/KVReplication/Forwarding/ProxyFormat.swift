@@ -34,8 +34,8 @@ package enum ProxyFormat {
 
     /// Appends an item of a batch to a payload of requests.
     ///
-    /// A `connection` also holds for the following requests, and 0 means none. The receiver must support
-    /// `FeatureLevel.orderedWrites`, and for `writers` the version `PeerProtocol.writers`.
+    /// A `connection` also holds for the following requests, and 0 means none. For `writers`, the receiver must
+    /// speak the version `PeerProtocol.writers`.
     package static func append(
         _ item: RequestBatch.Item,
         of batch: borrowing RequestBatch,

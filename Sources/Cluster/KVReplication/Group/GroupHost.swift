@@ -188,16 +188,6 @@ package protocol GroupObserver: AnyObject {
     func admitsReply(of bytes: Int, to request: RoutedRequest, _ origin: Origin) -> Bool
     /// The current shard map, for the leader executor; nil if there is none.
     var shardLocator: ShardLocator? { get }
-    /// Whether the cluster's feature level permits raised size limits (`Allowance`) and writes logged in parts.
-    var hasLargeWrites: Bool { get }
-    /// Returns whether the cluster's feature level allows large writes.
-    ///
-    /// If it does not, this also asks the cluster to raise the level.
-    ///
-    /// - Throws: if the level cannot be raised.
-    func requestLargeWrites() throws(ServiceError) -> Bool
-    /// Asks the cluster to raise its feature level, if a string could then have this length.
-    func requestLongStrings(toHold bytes: Int)
     /// The leader executor ran `count` requests that used keys of several slots.
     func spannedSlots(_ group: GroupReplica, count: Int)
     /// The kinds of key events that leaders must record.
@@ -220,12 +210,10 @@ package protocol GroupObserver: AnyObject {
     var mayHaveRounds: Bool { get }
     /// Takes a `coordinated` request that has reached the leader of shard 0.
     func coordinate(_ request: RoutedRequest, origin: Origin)
-    /// Sends a request that needs several groups to the coordinator; returns false if the cluster has none yet.
-    func passToCoordinator(_ request: RoutedRequest, origin: Origin) -> Bool
+    /// Sends a request that needs several groups to the coordinator.
+    func passToCoordinator(_ request: RoutedRequest, origin: Origin)
     /// Whether this node's coordinator is still working on the given round.
     func isRunning(_ round: RoundID) -> Bool
-    /// False while an older node, which ignores the report of a full disk in a grant, could be the coordinator.
-    var coordinatorHeedsFullDisks: Bool { get }
 }
 
 /// The header of an applied entry, for observers.

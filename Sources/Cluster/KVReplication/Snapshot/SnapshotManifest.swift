@@ -18,8 +18,6 @@ struct SnapshotManifest: Equatable, Sendable {
         ///
         /// The encoded manifest omits it. The snapshot's first chunk carries it in `tableUIDs`.
         var tableUID: UInt64 = 0
-        /// Whether the file is a table that older releases cannot read; only a backup needs this, so it is not encoded.
-        var isExtended = false
     }
 
     struct SentFile: Equatable, Sendable {

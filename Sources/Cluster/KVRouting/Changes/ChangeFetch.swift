@@ -71,10 +71,7 @@ final class ChangeFetch: @unchecked Sendable {
             + Self.answerNanosecondsMax
         changeReader.core.calls.call(source, .changes, part.encoded, timeoutNanoseconds: patience) {
             [changeReader] result in
-            // `badRequest` means that the peer is too old to support the change stream, so the stream must be off.
-            if case .failure(let error) = result {
-                return reply(.failure(error.code == .badRequest ? .changesOff : error))
-            }
+            if case .failure(let error) = result { return reply(.failure(error)) }
             changeReader.core.environment.scanners.submit {
                 guard let parts = try? [ShardChanges](decoding: result.get()) else {
                     return reply(.failure(ServiceError(.internalError, "node \(source) sent invalid changes")))

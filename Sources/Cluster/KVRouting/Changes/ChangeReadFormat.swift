@@ -51,7 +51,6 @@ extension [ShardChanges] {
     private static let valueFlag: UInt8 = 1
     private static let supersededFlag: UInt8 = 2
     private static let slotsFlag: UInt8 = 4
-    /// Only strings of `FeatureLevel.longStrings` are left out, so an older node never receives this flag.
     private static let omittedFlag: UInt8 = 8
     private static let noType: UInt8 = 0xff
 

@@ -176,7 +176,7 @@ package final class ChangeReader: @unchecked Sendable {
         let others =
             core.cluster.routesByPlacement
             ? core.cluster.holders.others(of: group) : core.cluster.connected.keys.ordered()
-        let candidates = own + (leader + others).filter(core.calls.canCall)
+        let candidates = own + (leader + others).filter(core.cluster.isReachable)
         return changeSources.choose(from: candidates, for: group, now: core.clock.monotonicNanoseconds)
     }
 

@@ -99,9 +99,7 @@ package final class RetentionKeeper: @unchecked Sendable {
         let answer: @Sendable () -> Void = { [self] in
             reply(.success([UInt8](fields: core.controller.state.retention.generation)))
         }
-        // Turning off a stream that was never on must not raise the feature level.
         guard milliseconds > 0 || core.controller.state.retention.generation > 0 else { return answer() }
-        try core.controllerClient.raiseFeatureLevel(to: FeatureLevel.changes, for: "the change stream", in: control)
         core.log.notice(
             "setting the retention of changes",
             metadata: ["milliseconds": "\(milliseconds)", "bytes": "\(bytes)"]
@@ -205,8 +203,7 @@ package final class RetentionKeeper: @unchecked Sendable {
     private func askForHistories(_ completion: @escaping @Sendable ([HistoryReport]) -> Void) {
         let nodes =
             [core.settings.node]
-            + core.cluster.connected.filter { $0.value.featureLevel >= FeatureLevel.changes }.keys
-            .filter(core.cluster.mayDepend).ordered()
+            + core.cluster.connected.keys.filter(core.cluster.mayDepend).ordered()
         core.calls.callAll(nodes, .histories, [], timeoutNanoseconds: Self.historyReportNanoseconds) { answers in
             completion(answers.compactMap { try? HistoryReport(decoding: $0.answer.get()) })
         }

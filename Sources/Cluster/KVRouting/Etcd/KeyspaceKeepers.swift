@@ -50,7 +50,7 @@ package final class KeyspaceKeepers: @unchecked Sendable {
     /// Finds new keyspaces in the `visited` replicas, and ticks the keepers of all known keyspaces.
     package func tick(visiting visited: [GroupReplica]) {
         assert(router.core.home.isCurrentOrIdle)
-        guard router.core.cluster.featureLevel >= FeatureLevel.etcd, router.core.lifecycle.retirement == nil else {
+        guard  router.core.lifecycle.retirement == nil else {
             return wakeWaiters()
         }
         var numbers = Set(keepers.keys)
@@ -88,7 +88,6 @@ package final class KeyspaceKeepers: @unchecked Sendable {
         completion: @escaping @Sendable (Int64?) -> Void
     ) {
         assert(router.core.home.isCurrentOrIdle)
-        guard link.hasNewerServices(node) else { return completion(compacted) }
         ask(Self.releaseService, on: node, link, [compacted]) { completion(try? $0.get()) }
     }
 

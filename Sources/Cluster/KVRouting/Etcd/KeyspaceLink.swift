@@ -61,11 +61,6 @@ struct KeyspaceLink: Sendable {
 
     var noLeaderError: ServiceError { router.core.leaders.noLeaderError(of: group ?? .controller) }
 
-    /// Returns false if a connected node is too old for the services `etcd.release` and `etcd.snapshot`.
-    func hasNewerServices(_ node: NodeID) -> Bool {
-        router.core.cluster.connected[node].map { $0.featureLevel > FeatureLevel.etcd } ?? true
-    }
-
     /// Sends a command once; a refusal arrives as a failure.
     func submit(
         _ command: EtcdCommand,

@@ -43,10 +43,6 @@ final class SnapshotDownload: @unchecked Sendable {
         guard let node = !isRetry && link.machine != nil ? link.settings.node : link.leader else {
             return finish(.failure(link.noLeaderError))
         }
-        guard link.hasNewerServices(node) else {
-            let text = "node \(node) leads the keyspace, but runs an older version; upgrade it"
-            return finish(.failure(ServiceError(.conflict, text)))
-        }
         source = (node, Int64(truncatingIfNeeded: core.environment.randomness.next()))
         ask(.open, finish)
     }

@@ -146,7 +146,7 @@ final class SnapshotSource: @unchecked Sendable {
         _ = router.core.home.schedule(afterNanoseconds: Self.sweepNanoseconds) { [weak self] in
             guard let self else { return }
             saves = saves.filter { [router] name, save in
-                router.core.calls.canCall(name.client)
+                router.core.cluster.isReachable(name.client)
                     && (save.isBusy || save.link.now < save.usedAt + Self.idleNanosecondsMax)
             }
             isSweepScheduled = false

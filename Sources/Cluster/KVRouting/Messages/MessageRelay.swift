@@ -24,13 +24,11 @@ package final class MessageRelay: @unchecked Sendable {
     /// Opens or closes the link to a peer whose connection has changed.
     package func updateMessageLink(to node: NodeID) {
         assert(core.home.isCurrentOrIdle)
-        let understands = { (hello: PeerHello) in hello.featureLevel >= FeatureLevel.applications }
-        if core.cluster.connected[node].map(understands) == true {
+        if core.cluster.isConnected(node) {
             messageLinks.connect(node)
         } else {
             messageLinks.disconnect(node)
         }
-        core.messages.noteOlderPeers(exist: !core.cluster.connected.values.allSatisfy(understands))
     }
 
     /// Keeps the main site's publishers and subscribers from waiting for the standby; call it when the sites change.

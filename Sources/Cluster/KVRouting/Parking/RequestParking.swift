@@ -51,13 +51,6 @@ package final class RequestParking: @unchecked Sendable {
         var requests = Array(parked.takeAll(cause))
         guard core.cluster.routesByPlacement else { return requests }
         requests.sort { $0.origin.arrival < $1.origin.arrival }
-        guard core.controller.hasFurtherGroups else { return requests }
-        // A second data group may have been added while these requests waited. Fail transactions that span shards,
-        // because their parts could now go to different logs.
-        for run in requests.map(\.item).dividedTransactions(core.cluster.shardMap.shard(of:)).reversed() {
-            for request in requests[run] { request.origin.fail(RequestBatch.dividedError) }
-            requests.removeSubrange(run)
-        }
         return requests
     }
 

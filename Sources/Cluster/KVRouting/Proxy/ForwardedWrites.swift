@@ -39,7 +39,7 @@ final class ForwardedWrites {
 
     /// Holds back the writes that must wait, and returns the other requests; nil if the batch needs no room.
     func admit(_ batch: RequestBatch, for proxy: IncomingProxy) -> RequestBatch? {
-        guard !held.isEmpty || replyBytes(of: batch) > 0, proxy.fetchesWriteReplies else { return nil }
+        guard !held.isEmpty || replyBytes(of: batch) > 0 else { return nil }
         var (admitted, rest) = (RequestBatch(), batch.items[...])
         while let first = rest.first {
             let end = rest.dropFirst().firstIndex { !$0.joinsPrevious } ?? rest.endIndex

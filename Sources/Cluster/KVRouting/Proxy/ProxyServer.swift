@@ -70,9 +70,6 @@ package final class ProxyServer: @unchecked Sendable {
             let unread = refusals[node] ?? addRefusals(of: node)
             (proxy.refusals, proxy.firstArrival) = ((unread, unread.oldest), router.takeArrivals(batch.items.count))
         }
-        // Check again for transactions that span shards: the sender may not know yet that there are several data
-        // groups.
-        if let undivided = router.withoutDivided(batch, to: proxy) { batch = undivided }
         if batch.joins { router.countMultiSlotRequests(in: batch.items) }
         // The writes that have waited get any free room first.
         if !writes.isEmpty { advanceAnswers() }

@@ -10,10 +10,6 @@ import KVRequests
 ///
 /// SENDABLE: touched on the home scheduler only.
 final class JoinedReads: ReplySink, @unchecked Sendable {
-    /// The lowest feature level that supports `GroupRead` requests.
-    ///
-    /// Older nodes would mistake such a request for a write, or fail to decode it.
-    private static let supportedLevelMin = UInt32(FeatureLevel.largeWrites)
     /// The pause before the reads are regrouped and retried, if two nodes disagree about a shard's owner.
     private static let retryNanoseconds: UInt64 = 5_000_000
     private static let incomplete = ServiceError(.internalError, "the answer to a read of several keys is incomplete")
@@ -39,9 +35,7 @@ final class JoinedReads: ReplySink, @unchecked Sendable {
         deadline: UInt64,
         at router: Router
     ) {
-        let areApart =
-            router.core.cluster.connected.values.contains { $0.featureLevel < supportedLevelMin }
-            || router.core.settings.plantedBugs.contains(.readsKeysApart)
+        let areApart = router.core.settings.plantedBugs.contains(.readsKeysApart)
         if !areApart, isLong(run) {
             return divide(Division(run, of: batch), to: sink, deadline: deadline, at: router)
         }

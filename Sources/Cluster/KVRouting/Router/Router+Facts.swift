@@ -19,7 +19,7 @@ extension Router {
     ) -> Route.Facts {
         let item = request.item
         var facts = Route.Facts(isForwarded: item.isForwarded, isRetry: isRetry, wantsRedirect: item.redirects)
-        facts.isRetired = core.lifecycle.isRetired
+        (facts.isRetired, facts.isBelowFloor) = (core.lifecycle.isRetired, core.cluster.isBelowFloor)
         if group == nil {
             facts.replica = core.cluster.routesByPlacement ? .elsewhere : core.groups.isOpening(id) ? .opening : .absent
         }

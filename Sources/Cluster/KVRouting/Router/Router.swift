@@ -26,7 +26,6 @@ package final class Router: @unchecked Sendable {
     package let directReads = DirectReadCounters()
     package var slotLoad = SlotLoad()
     private(set) var proxies: OutgoingProxies
-    var gate = FeatureGate()
     /// Use this instead of `weak`.
     var weakSelf = WeakRouter()
     /// The sequence number to store in the next request's `Origin.arrival`.
@@ -55,16 +54,6 @@ package final class Router: @unchecked Sendable {
         }
     }
 
-    /// Refuses transactions that span shards and returns the rest of the batch; nil if nothing is refused.
-    ///
-    /// With several data groups, any shard can move to another log, so a transaction must stay within one shard.
-    func withoutDivided(_ batch: borrowing RequestBatch, to sink: any ReplySink) -> RequestBatch? {
-        batch.withoutDivided(
-            { core.controller.hasFurtherGroups ? core.cluster.shardMap.shard(of: $0) : nil },
-            refuse: { sink.complete($0, .failed(RequestBatch.dividedError)) }
-        )
-    }
-
     /// Routes the batch's joined reads and returns the remaining requests; returns nil if it has no joined reads.
     private func routingJoinedReads(_ batch: RequestBatch, to sink: any ReplySink) -> RequestBatch? {
         let deadline = newDeadline
@@ -77,11 +66,6 @@ package final class Router: @unchecked Sendable {
     }
 
     func routeAdmitted(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
-        if batch.featureLevel > 0 || !gate.isEmpty, stopsAtGate(batch, to: sink) { return }
-        routePastGate(batch, to: sink)
-    }
-
-    func routePastGate(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         if batch.items.count > 1, !batch.items[0].isWrite, sink.keepsReadsInOrder,
             !core.settings.plantedBugs.contains(.repeatsReadOutOfOrder)
         {
@@ -94,9 +78,9 @@ package final class Router: @unchecked Sendable {
     /// Routes a batch in which some requests must be atomic together.
     @inline(never)
     private func routeJoined(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
-        if let rest = routingJoinedReads(copy batch, to: sink) { return routePastGate(rest, to: sink) }
+        if let rest = routingJoinedReads(copy batch, to: sink) { return routeAdmitted(rest, to: sink) }
         if let rest = batch.withoutOutgrown({ sink.complete($0, .failed(RequestBatch.outgrownError(bytes: $1))) }) {
-            return routePastGate(rest, to: sink)
+            return routeAdmitted(rest, to: sink)
         }
         countMultiSlotRequests(in: batch.items)
         var items = batch.items
@@ -106,8 +90,7 @@ package final class Router: @unchecked Sendable {
 
     /// Routes a connection's reads that have waited for a view.
     func routeReads(_ batch: RequestBatch, to sink: any ReplySink, after wait: EarlierWait) {
-        if stopsAtGate(batch, to: sink) { return }
-        guard !core.settings.plantedBugs.contains(.repeatsReadOutOfOrder) else { return routePastGate(batch, to: sink) }
+        guard !core.settings.plantedBugs.contains(.repeatsReadOutOfOrder) else { return routeAdmitted(batch, to: sink) }
         OrderedReads.route(batch, to: sink, at: self, after: wait)
     }
 
@@ -138,11 +121,8 @@ package final class Router: @unchecked Sendable {
     /// The deadline of a request that arrives now, in monotonic nanoseconds.
     var newDeadline: UInt64 { core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds }
 
-    /// Whether none of these requests can have to wait for memory or for a feature level.
-    func passesGates(_ batch: RequestBatch) -> Bool {
-        gate.isEmpty && batch.featureLevel <= core.cluster.featureLevel
-            && memory?.writes.mayTake(batch, at: self) != true
-    }
+    /// Whether some of these requests could have to wait for memory.
+    func mayDelay(_ batch: RequestBatch) -> Bool { memory?.writes.mayTake(batch, at: self) == true }
 
     /// Counts atomic multi-slot requests; if another node leads the group, that node counts them instead.
     func countMultiSlotRequests(in items: [RequestBatch.Item]) {
@@ -193,11 +173,6 @@ package final class Router: @unchecked Sendable {
             slotLoad.count(item)
             group?.readStale(request, origin: origin)
         case .continueAnswer: continueAnswer(request, of: id, origin: origin)
-        // An older node may have become the leader since the request was formed.
-        case .forward(let leader) where Request.isSequence(bytes, item.operation) && !acceptsSequences(leader):
-            origin.complete(.declined)
-        case .forward(let leader) where Request.sharesSources(bytes, item.operation) && !acceptsSequences(leader):
-            origin.fail(ServiceError(.unavailable, "an older node has just become the leader; try again"))
         case .forward(let leader) where bytes.count > RequestBatch.wholeBytesMax:
             LongForwarding(self).send(bytes, item: item, origin: origin, to: leader)
         case .forward(let leader):
@@ -261,7 +236,7 @@ package final class Router: @unchecked Sendable {
 
     /// Whether no request is waiting for a retry or a timeout, in which case the router needs no timer ticks.
     package var isIdle: Bool {
-        parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0 && gate.isEmpty
+        parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0
             && core.host.answers.isIdle
     }
 
@@ -274,13 +249,10 @@ package final class Router: @unchecked Sendable {
         releaseFollowing()
     }
 
-    /// Fails the requests that are parked or wait for a feature level.
+    /// Fails the requests that are parked.
     package func failWaiting(with error: ServiceError) {
         assert(core.home.isCurrentOrIdle)
         for cause in ParkedRequests.Cause.allCases { parking.failAll(cause, with: error) }
-        for (batch, sink, _) in exchange(&gate.waiting, with: []) {
-            for item in batch.items { sink.complete(item.tag, .failed(error)) }
-        }
     }
 
     package func spannedSlots(_ group: GroupReplica, count: Int) {
@@ -326,7 +298,9 @@ package final class Router: @unchecked Sendable {
 
     /// Whether a request that waits for a leader can be routed now.
     private func hasDestination(_ item: RequestBatch.Item, in group: GroupID) -> Bool {
-        if item.isForwarded || core.leaders.reachableLeader(of: group) != nil { return true }
+        if item.isForwarded { return true }
+        if core.cluster.isBelowFloor { return false }
+        if core.leaders.reachableLeader(of: group) != nil { return true }
         return item.consistency == .stale && !item.isWrite && core.leaders.staleSource(of: group, isRetry: true) != nil
     }
 
@@ -388,8 +362,6 @@ package final class Router: @unchecked Sendable {
     package func sendForwarded() {
         assert(core.home.isCurrentOrIdle)
         let filled = proxies.takeFilled(core.leaders.leader(of:)) {
-            core.cluster.connected[$0]?.featureLevel ?? 0 >= FeatureLevel.orderedWrites
-        } takesWriters: {
             core.messages.wantsKeyEvents && core.understandsWriters($0)
         }
         for (node, requests) in filled { core.outbox.add(.requests(requests), to: node) }
@@ -449,7 +421,7 @@ package final class Router: @unchecked Sendable {
             return memory.read(proxies.bytes(id, item), item, replyBytes: bytes, for: origin.sink, origin.tag, at: self)
         }
         if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
-            // Only the target has the rest of an answer. An older release may stop serving it with its leadership.
+            // Only the target has the rest of an answer. 
             if proxies.operation(id, position) == .readOn, let (origin, item) = proxies.answer(id, position) {
                 return origin.fail(PartReader.lost(proxies.bytes(id, item).withUnsafeBytes(Self.cursor)))
             }

@@ -16,7 +16,7 @@ enum Route: Equatable {
     case redirect(to: NodeID)
     /// Return the request to the node that forwarded it, so that requests never travel in circles.
     case sendBack
-    /// Wait until a leader is known and connected.
+    /// Wait until a leader is known and connected, and the cluster has reached the floor of the feature levels.
     case awaitLeader
     /// Queue behind the requests that already wait for a leader.
     case awaitTurn
@@ -49,6 +49,8 @@ enum Route: Equatable {
     /// The inputs of the routing decision; they are plain values so that they can stay in registers.
     struct Facts {
         var isRetired = false
+        /// Whether the feature level is too low for this node to serve its clients.
+        var isBelowFloor = false
         var replica = Replica.open
         var leader = Leader.unknown
         var isStaleRead = false
@@ -78,6 +80,7 @@ enum Route: Equatable {
     static func decide(_ facts: Facts) -> Route {
         if facts.isRetired { return .refuseRetired }
         if facts.continuesAnswer { return .continueAnswer }
+        if facts.isBelowFloor, !facts.isForwarded { return .awaitLeader }
         switch facts.replica {
         case .opening: return .awaitGroup
         case .absent: return .refuseNoReplica

@@ -71,11 +71,6 @@ final class ScatteredQuery: @unchecked Sendable {
         let topic: PeerTopic = part.censusPrefix == nil ? .shardQuery : .census
         scans.core.calls.call(source, topic, part.encoded, timeoutNanoseconds: Self.silenceNanosecondsMax) {
             [self] result in
-            if case .failure(let error) = result, error.code == .badRequest, part.censusPrefix == [] {
-                // Older versions have only database 0, so ask them for their total key count instead.
-                let total = ShardQuery(scan: nil, consistency: part.consistency, shards: part.shards)
-                return scans.core.home.perform { [self] in ask(source, total, answered) }
-            }
             scans.compute {
                 let findings: Result<ShardFindings, ServiceError> = result.flatMap { payload in
                     guard let findings = try? ShardFindings(decoding: payload),

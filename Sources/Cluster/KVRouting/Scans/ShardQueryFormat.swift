@@ -88,8 +88,6 @@ extension ShardFindings {
     /// This value in the `hasMore` byte means that per-database counts follow instead of rows.
     private static let censusMark: UInt8 = 2
     /// This value in a row's type byte means a string that is left out; its length follows.
-    ///
-    /// Only strings of `FeatureLevel.longStrings` are left out, so an older node never receives it.
     private static let omittedMark: UInt8 = 128
 
     /// The answer in its wire format.

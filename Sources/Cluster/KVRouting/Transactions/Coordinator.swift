@@ -77,15 +77,11 @@ package final class Coordinator: @unchecked Sendable {
     // MARK: Jobs
 
     /// Sends the coordinator a request that a group's leader could not run alone.
-    ///
-    /// Returns false if a member is too old for transactions across groups.
-    package func passOn(_ request: RoutedRequest, origin: Origin) -> Bool {
+    package func passOn(_ request: RoutedRequest, origin: Origin) {
         assert(core.home.isCurrentOrIdle)
-        guard core.cluster.hasCoordinator else { return false }
         var batch = RequestBatch()
         batch.coordinate(request.bytes, like: request.item, tag: origin.tag)
         router.routeAdmitted(batch, to: origin.sink)
-        return true
     }
 
     /// Queues a `coordinated` request.

@@ -50,15 +50,7 @@ final class BlockedClient: @unchecked Sendable {
 
     private var now: UInt64 { waits.core.clock.monotonicNanoseconds }
 
-    func begin() {
-        // If the cluster's feature level is too low for blocking commands, first send a harmless write that requires
-        // the higher level. This makes the router raise the level, or report why it cannot.
-        if waits.core.cluster.featureLevel < FeatureLevel.applications {
-            settle(Array(request.sources.prefix(1)), since: now)
-        } else {
-            sweep()
-        }
-    }
+    func begin() { sweep() }
 
     /// Cancels the wait; if a leader may be popping an element, waits for that outcome first.
     func withdraw() {

@@ -193,7 +193,7 @@ package final class WaitServer: @unchecked Sendable {
         }
         if let claim {
             batch.claimLast(claim)
-            if core.cluster.spansGroups(take: request), core.cluster.hasCoordinator { batch.coordinateLast() }
+            if core.cluster.spansGroups(take: request) { batch.coordinateLast() }
         }
         let sink = GatheringSink(count: 1, writers: openOrders[ticket]?.writers) { [self] results in
             // A longer reply would not fit into the answer to the order, so the client's node must read it itself.

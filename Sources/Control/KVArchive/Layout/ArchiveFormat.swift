@@ -2,14 +2,8 @@
 enum ArchiveFormat {
     /// The version of all JSON objects, of the schedule's record and of the messages between nodes.
     static let version = 1
-    /// The version of a backup's record if the cluster has split a shard.
-    static let versionWithSplits = 2
-    /// The version of a backup's record if a shard has an etcd keyspace.
-    static let versionWithEtcd = 3
-    /// The version of a backup's record if a shard has stored a string in pages.
-    static let versionWithLongStrings = 4
-    /// The version of a backup's record if a table has a partitioned index or refers to value files.
-    static let versionWithExtendedTables = 5
+    /// The version of a backup's record; earlier ones are read alike.
+    static let backupVersion = 5
 
     static let ownerName = "kv-cluster"
     static let backupsPrefix = "backups/"
@@ -26,9 +20,9 @@ enum ArchiveFormat {
     /// Rounds share a folder if their times differ only in these last digits, which span 2.8 hours.
     static let folderTimeDigits = 7
 
-    static let logMagic = Array("KVL1".utf8)
-    /// Marks an object that contains a split, which older releases would mistake for a damaged entry.
-    static let logMagicWithSplits = Array("KVL2".utf8)
+    static let logMagic = Array("KVL2".utf8)
+    /// The same layout follows this prefix.
+    static let formerLogMagic = Array("KVL1".utf8)
     static let logCompressionLevel: Int32 = 1
 
     static let recordName = "backup-schedule"

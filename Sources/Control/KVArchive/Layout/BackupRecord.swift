@@ -24,15 +24,7 @@ package struct BackupRecord: Document {
     /// The earliest time that can be restored, in milliseconds since 1970.
     var fromMs: UInt64
 
-    package static let formatVersionMax = ArchiveFormat.versionWithExtendedTables
-
-    package var formatVersion: Int {
-        if snapshots.contains(where: \.hasExtendedTables) { return ArchiveFormat.versionWithExtendedTables }
-        if snapshots.contains(where: \.hasLongStrings) { return ArchiveFormat.versionWithLongStrings }
-        if snapshots.contains(where: \.hasEtcd) { return ArchiveFormat.versionWithEtcd }
-        return snapshots.contains { $0.initialShardCount != nil }
-            ? ArchiveFormat.versionWithSplits : ArchiveFormat.version
-    }
+    package static let formatVersion = ArchiveFormat.backupVersion
 
     /// The manifest of the backup as a folder.
     /// - Throws: `damage` if the record contradicts itself.

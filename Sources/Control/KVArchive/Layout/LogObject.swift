@@ -49,13 +49,11 @@ package struct LogObject: Sendable {
 
     /// Each group's pages are in log order.
     package var pages: [Page] = []
-    var hasSplits = false
 
     init() {}
 
     package init(decoding bytes: [UInt8], _ name: String) throws(BackupError) {
-        hasSplits = bytes.starts(with: ArchiveFormat.logMagicWithSplits)
-        guard hasSplits || bytes.starts(with: ArchiveFormat.logMagic) else {
+        guard bytes.starts(with: ArchiveFormat.logMagic) || bytes.starts(with: ArchiveFormat.formerLogMagic) else {
             throw BackupError(.usage, "\(name) has an unknown format: use the kvctl of the nodes' release")
         }
         do throws(DecodingError) {
@@ -69,7 +67,7 @@ package struct LogObject: Sendable {
     }
 
     package var encoded: [UInt8] {
-        var bytes = hasSplits ? ArchiveFormat.logMagicWithSplits : ArchiveFormat.logMagic
+        var bytes =  ArchiveFormat.logMagic
         for page in pages { page.append(to: &bytes) }
         return bytes
     }

@@ -20,7 +20,6 @@ final class LogCollector: Sendable {
         var progress: LogProgress
         var pages: [LogObject.Page] = []
         var bytes = 0
-        var hasSplits = false
     }
 
     private let host: ArchiveHost
@@ -50,7 +49,6 @@ final class LogCollector: Sendable {
                 )
             }
             object.pages += part.pages
-            if part.hasSplits { object.hasSplits = true }
             (shipment.groups[read.group], shipment.bytes) = (part.progress, shipment.bytes + part.bytes)
         }
         return (object, shipment)
@@ -72,7 +70,6 @@ final class LogCollector: Sendable {
                 timeMs = newest?.time ?? timeMs
                 let page = try LogObject.Page(piece.bytes, of: order.group)
                 part.pages.append(page)
-                if piece.hasSplits { part.hasSplits = true }
                 part.bytes += piece.bytes.count
                 part.progress = .shipped(
                     last: last,

@@ -111,8 +111,7 @@ package struct BackedUpState: Sendable, Equatable {
         controller.restore(
             eviction: saved.eviction,
             generation: versionsFrom / 1_000,
-            records: records.merging([StoredSettings.recordName: saved.settings]) { $1 },
-            level: UInt32(max(saved.featureLevel, records.isEmpty ? 0 : FeatureLevel.operations))
+            records: records.merging([StoredSettings.recordName: saved.settings]) { $1 }
         )
         let users = saved.access == AccessState() ? [] : [(name: AccessFormat.rowName, bytes: saved.access.encoded)]
         return controller.rows.map { (name: $0.row.rawValue, bytes: $0.bytes) } + users

@@ -22,10 +22,6 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
         package var crc32c: UInt32
         /// Whether an entry is a split or a step of a shard move; nil if an older release saved the file.
         package var hasMoves: Bool?
-        /// True if an entry is a split, and otherwise nil.
-        package var hasSplits: Bool?
-        /// True if an entry may store a string in pages, and otherwise nil.
-        package var hasLongStrings: Bool?
     }
 
     /// The time up to which a group's saved log contains every acknowledged write.
@@ -35,13 +31,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
         package var timeMs: UInt64
     }
 
-    static let formatNumber = 1
-    /// Older releases treat a log as damaged unless it starts right after the index of a group in the manifest.
-    static let formatWithOtherLogs = 2
-    /// Older releases would mistake a split for a damaged entry.
-    static let formatWithSplits = 3
-    /// Older releases would mistake a write to a long string for a damaged entry.
-    static let formatWithLongStrings = 4
+    static let formatNumber = 4
     package static let fileName = "log.json"
 
     package var format = BackupLogIndex.formatNumber
@@ -87,7 +77,7 @@ package struct BackupLogIndex: Codable, Equatable, Sendable {
     /// Decodes the file, and validates the names that become paths.
     /// - Throws: `damage` if it is corrupt, `usage` for another format version.
     package init(decoding bytes: [UInt8], _ path: String) throws(BackupError) {
-        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatWithLongStrings, path)
+        self = try ChecksummedJSON.decode(bytes, formatMax: Self.formatNumber, path)
         if let fault { throw BackupError(.damage, "\(path): \(fault)") }
     }
 
@@ -122,15 +112,9 @@ extension BackupFolder {
     }
 
     /// Durably replaces `log.json`.
-    func replaceLogIndex(_ index: BackupLogIndex, of manifest: BackupManifest) throws(BackupError) {
+    func replaceLogIndex(_ index: BackupLogIndex) throws(BackupError) {
         var index = index
-        let captures = Dictionary(manifest.groups.map { ($0.group, $0.index) }, uniquingKeysWith: max)
-        let hasOthers = index.files.contains { $0.first <= captures[$0.group] ?? .max }
-        index.format = hasOthers ? BackupLogIndex.formatWithOtherLogs : BackupLogIndex.formatNumber
-        if index.files.contains(where: { $0.hasSplits == true }) { index.format = BackupLogIndex.formatWithSplits }
-        if index.files.contains(where: { $0.hasLongStrings == true }) {
-            index.format = BackupLogIndex.formatWithLongStrings
-        }
+        index.format = BackupLogIndex.formatNumber
         try replace(BackupLogIndex.fileName, with: try index.encoded())
     }
 
@@ -154,7 +138,7 @@ extension BackupFolder {
         let checksum = try manifestChecksum()
         var index = try logIndex() ?? BackupLogIndex(manifest: checksum)
         try body(&index)
-        try replaceLogIndex(index, of: manifest())
+        try replaceLogIndex(index)
     }
 
     package func manifestChecksum() throws(BackupError) -> UInt32 {

@@ -64,7 +64,7 @@ package struct BackupTail: Sendable {
     /// Records in the manifest how far every restore must replay the log.
     package func describe(in manifest: inout BackupManifest) {
         precondition(nextRead == nil, "the tail is incomplete")
-        (manifest.format, manifest.rounds, manifest.tail) = (outline.format, outline.rounds, outline.tail)
+        (manifest.includesEtcd, manifest.rounds, manifest.tail) = (outline.includesEtcd, outline.rounds, outline.tail)
         for (position, group) in manifest.groups.enumerated() {
             manifest.groups[position].tail = outline.groups.first { $0.group == group.group }?.tail
         }
@@ -92,7 +92,6 @@ extension BackupManifest {
     mutating func noteRounds(of snapshots: [HeldSnapshot], isWhole: Bool) {
         guard snapshots.contains(where: \.hasRounds) else { return }
         let closed = Self.lastRounds(in: snapshots)[0] ?? RoundID()
-        format = max(format, Self.formatWithRounds)
         rounds = Rounds(generation: closed.generation, counter: closed.counter, whole: isWhole)
     }
 
@@ -126,14 +125,7 @@ extension BackupManifest {
         let indexes = cut.lastEntries.mapValues(\.index)
         let hasMoves = routes.contains { $0.leaves(within: indexes) }
         let needsTail = rounds == nil || hasMoves
-        let hasSplits = initialShardCount != nil || routes.contains { !$0.splits(within: indexes).isEmpty }
-        let usual = hasSplits ? Self.formatWithSplits : needsTail ? Self.formatWithTail : Self.formatWithRounds
-        setFormat(
-            atLeast: usual,
-            etcd: hasEtcd || cut.hasEtcd,
-            longStrings: hasLongStrings || cut.hasLongStrings,
-            extendedTables: hasExtendedTables
-        )
+        if cut.hasEtcd { includesEtcd = true }
         guard needsTail else { return }
         let visited = Set(routes.flatMap { $0.stays(within: indexes) }.map(\.group))
         let others = lastEntries.filter { visited.contains($0.key) }.ordered { $0.key < $1.key }

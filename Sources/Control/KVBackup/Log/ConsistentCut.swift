@@ -76,8 +76,6 @@ package struct ConsistentCut {
     package private(set) var hasRounds = false
     /// Whether those entries include a write to an etcd keyspace.
     package private(set) var hasEtcd = false
-    /// Whether those entries may store strings in pages.
-    package private(set) var hasLongStrings = false
     package private(set) var shortfalls: [Shortfall] = []
 
     /// By shard.
@@ -127,7 +125,6 @@ package struct ConsistentCut {
                     reading.last = TruncationPoint(index: entry.index, term: entry.term)
                     (timeMs, hasRounds, isAdvancing) = (max(timeMs, entry.time), hasRounds || !steps.isEmpty, true)
                     hasEtcd = hasEtcd || entry.hasRequest { $0.first == Operation.etcdWrite.rawValue }
-                    hasLongStrings = hasLongStrings || entry.hasRequest(where: LongStringWrite.mayBe)
                     try load(reading)
                 }
             }

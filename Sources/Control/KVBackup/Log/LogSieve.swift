@@ -44,13 +44,9 @@ package enum LogSieve: Codable, Equatable, Sendable {
         if case .shards(let shards, _) = self {
             return try entry.shards(in: group).isDisjoint(with: shards) ? [] : entry.payload
         }
-        var (builder, hasEtcd, hasLongStrings) = (EntryBuilder(), false, false)
+        var (builder, hasEtcd) = (EntryBuilder(), false)
         try entry.forEachCommand(in: group) { command, request in
             let (shard, epoch) = (command.shard, command.epoch)
-            if !hasLongStrings, LongStringWrite.mayBe(request) {
-                hasLongStrings = true
-                LongStringWrite.marker.withUnsafeBytes { _ = builder.append($0, shard: shard, epoch: epoch) }
-            }
             switch request.first.flatMap(Operation.init) {
             case .shardOrder, .clear, .clearDatabases: builder.append(request, shard: shard, epoch: epoch)
             case .etcdWrite where !hasEtcd:

@@ -42,14 +42,12 @@ package struct RetainedLog {
 
     /// Verifies pages and durably writes them as one file, without listing it in `log.json`.
     func write(_ pages: [[UInt8]], from first: LogIndex) throws(BackupError) -> BackupLogIndex.File {
-        var (last, time, orders) = (first - 1, UInt64(0), [LoggedOrder]())
-        var hasLongStrings = false
+        var (last, time, hasMoves) = (first - 1, UInt64(0), false)
         for page in pages {
             for entry in try Self.entries(page, group) {
                 last = try Self.follow([entry], group, after: last)
                 time = max(time, entry.time)
-                if let order = LoggedOrder(entry, of: group.rawValue) { orders.append(order) }
-                hasLongStrings = hasLongStrings || entry.hasRequest(where: LongStringWrite.mayBe)
+                if LoggedOrder(entry, of: group.rawValue) != nil { hasMoves = true }
             }
         }
         let name = "\(group)-\(first).log"
@@ -64,9 +62,7 @@ package struct RetainedLog {
             timeMs: time,
             size: size,
             crc32c: crc,
-            hasMoves: !orders.isEmpty,
-            hasSplits: orders.contains { $0.split != nil } ? true : nil,
-            hasLongStrings: hasLongStrings ? true : nil
+            hasMoves: hasMoves
         )
     }
 

@@ -149,25 +149,6 @@ package final class Administration: @unchecked Sendable {
         core.controllerClient.order(command, group) { completion($0.map { .failure($0) } ?? .success(true)) }
     }
 
-    /// Raises the feature level to the highest that this node supports; the result says whether it was lower.
-    package func finishUpgrade(completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
-        core.home.perform { [self] in
-            core.controllerClient.whenControllerIsIdle { [self] in
-                do throws(ServiceError) {
-                    let (group, level) = (try core.controllerClient.controllerForOrders(), core.settings.featureLevel)
-                    // A leader that is not upgraded yet must not report success, so compare with the members too.
-                    let newest = core.cluster.connected.values.reduce(level) { max($0, $1.featureLevel) }
-                    guard core.controller.state.featureLevel < newest else { return completion(.success(false)) }
-                    let rise = try core.cluster.rise(to: newest, for: "feature level \(newest)")
-                    core.log.notice("raising the feature level", metadata: ["level": "\(level)"])
-                    core.controllerClient.order(rise, group) { completion($0.map { .failure($0) } ?? .success(true)) }
-                } catch {
-                    completion(.failure(error))
-                }
-            }
-        }
-    }
-
     package func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {
         core.home.perform { [self] in
             guard let onStopRequested else {
@@ -337,9 +318,6 @@ extension Administration {
             AdminHandler(\.members.remove) { try await self.change(.remove($0.member())) },
             AdminHandler(\.members.promote) { try await self.change(.promote($0.member())) },
             AdminHandler(\.members.replace) { try await self.change($0.parsed(replacing: $1.member())) },
-            AdminHandler(\.members.finishUpgrade) { _ in
-                MemberReceipt(changed: try await awaitResult(self.finishUpgrade))
-            },
             AdminHandler(\.members.stop) { body, _ in
                 try await awaitSuccess { self.stopNode(force: body.force == true, completion: $0) }
                 return true

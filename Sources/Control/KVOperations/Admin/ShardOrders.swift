@@ -13,8 +13,6 @@ import Logging
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class ShardOrders: @unchecked Sendable {
-    /// The lowest feature level that allows more than two groups.
-    private static let levelOfGroups: UInt32 = 2
     /// How many times `addGroup` checks whether group 0 has recorded the members of a new cluster.
     private static let introductionsMax = 50
     private static let introductionNanoseconds: UInt64 = 100_000_000
@@ -93,13 +91,6 @@ package final class ShardOrders: @unchecked Sendable {
             }
             if let reason = state.refusalOfGroup { throw ServiceError(.conflict, reason) }
             if state.placement == nil, let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
-            if let rise = core.cluster.riseForDividing {
-                control.proposeControl(rise.encoded)
-            } else if state.featureLevel < Self.levelOfGroups {
-                // Raise the feature level first, so that older versions of kv stop before they reach an unknown
-                // command.
-                control.proposeControl(try core.cluster.rise(to: Self.levelOfGroups, for: "additional groups").encoded)
-            }
             core.log.notice("adding a group", metadata: ["group": "\(id)"])
             core.controllerClient.order(.groupAdded(id), control) {
                 completion($0.map { .failure($0) } ?? .success(id))
@@ -164,10 +155,7 @@ package final class ShardOrders: @unchecked Sendable {
                     throw core.leaders.noLeaderError(of: group)
                 }
                 if let reason = reports.refusalOfSplit(shard) { throw ServiceError(.conflict, reason) }
-                let level = UInt32(FeatureLevel.splits)
-                let rise = state.featureLevel < level ? try core.cluster.rise(to: level, for: "splitting shards") : nil
                 guard !isDryRun else { return completion(.success(split)) }
-                if let rise { control.proposeControl(rise.encoded) }
                 core.log.notice("splitting a shard", metadata: ["shard": "\(shard)", "slot": "\(split.cut)"])
                 core.controllerClient.order(.splitPlanned(shard, cut: split.cut), control) {
                     completion($0.map { .failure($0) } ?? .success(split))

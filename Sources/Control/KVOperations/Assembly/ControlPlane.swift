@@ -15,6 +15,7 @@ package final class ControlPlane {
     package let clockKeeper: ClockKeeper
     package let shardMover: ShardMover
     package let founder: ClusterFounder
+    package let levelKeeper: LevelKeeper
     package let users: UserAdministration
     package let ruleChanges: RuleChanges
     package let reports: Reports
@@ -53,6 +54,7 @@ package final class ControlPlane {
         let keptTablets = KeptTablets(core)
         shardMover = ShardMover(core, replicaKeeper, keptTablets)
         founder = ClusterFounder(core)
+        levelKeeper = LevelKeeper(core)
         users = UserAdministration(core)
         ruleChanges = RuleChanges(core, users)
         reports = Reports(core, requests.router)
@@ -89,6 +91,6 @@ extension ControlPlane {
     /// The components' handlers of administrative operations.
     package var adminHandlers: [AdminHandler] {
         administration.handlers + leadership.handlers + shardOrders.handlers + placementRunner.handlers
-            + groupRecoverer.handlers + clusterRecoverer.handlers + secondFounding.handlers
+            + groupRecoverer.handlers + clusterRecoverer.handlers + secondFounding.handlers + levelKeeper.handlers
     }
 }

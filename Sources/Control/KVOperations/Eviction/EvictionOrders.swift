@@ -76,7 +76,6 @@ package final class EvictionOrders: EvictionService, @unchecked Sendable {
                 if let error { reply(.failure(error)) } else { answerWhenFollowed(order.base, reply) }
             }
         }
-        try core.controllerClient.raiseFeatureLevel(to: FeatureLevel.installations, for: "eviction", in: control)
         let generation = max(setting.generation + 1, core.host.clock.wallMilliseconds)
         core.controllerClient.order(.evictionSet(order.rules, generation: generation), control) { [self] error in
             if let error { return reply(.failure(error)) }

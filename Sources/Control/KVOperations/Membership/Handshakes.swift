@@ -88,6 +88,7 @@ package final class Handshakes: @unchecked Sendable {
             controller: core.controller.state,
             isMember: core.cluster.members[hello.node] != nil,
             isConnected: core.cluster.isConnected(hello.node),
+            levelMin: core.cluster.peerLevelMin,
             introduced: introduced,
             plantedBugs: core.settings.plantedBugs
         )
@@ -155,11 +156,11 @@ package final class Handshakes: @unchecked Sendable {
                 + " upgrade the older side"
             return answer
         }
-        guard hello.featureLevel >= state.featureLevel else {
+        guard hello.featureLevel >= core.cluster.peerLevelMin else {
             answer.state = .refused
             answer.text =
-                "node \(hello.node) supports feature level \(hello.featureLevel), the cluster uses \(state.featureLevel): run a"
-                + " newer version"
+                "node \(hello.node) supports feature level \(hello.featureLevel), the cluster needs"
+                + " \(core.cluster.peerLevelMin): run a newer version"
             return answer
         }
         guard let known = state.nodes[hello.node] else {

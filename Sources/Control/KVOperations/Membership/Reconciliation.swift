@@ -52,7 +52,7 @@ package final class Reconciliation: @unchecked Sendable {
         // Without a working replica of group 0, this node does not know the desired state.
         if let control = core.groups[.controller], control.stopReason != nil || control.quarantine != nil { return }
         if let group = core.groups[.controller], group.isLeader, !group.hasControlInFlight, !group.isTransferring {
-            if let command = announcement() ?? risenLevel() {
+            if let command = announcement()  {
                 group.proposeControl(command.encoded)
             } else if !isCheckingDepartures {
                 reportDepartures()
@@ -241,12 +241,5 @@ package final class Reconciliation: @unchecked Sendable {
             if isNews { return .nodeAnnounced(said.node, said.incarnation, addresses: addresses) }
         }
         return nil
-    }
-
-    /// The command to raise the feature level, if all members are connected and support a higher one.
-    private func risenLevel() -> ControllerCommand? {
-        var levels = core.cluster.connected.mapValues(\.featureLevel)
-        levels[core.settings.node] = core.settings.featureLevel
-        return core.controller.state.rise(supported: levels, atMost: core.settings.usualFeatureLevel)
     }
 }

@@ -49,7 +49,7 @@ package final class Overview: @unchecked Sendable {
         core.home.perform { [self] in
             let ids = Set(core.cluster.members.keys)
             summaries.keep(where: ids.contains)
-            let peers = ids.filter { $0 != core.settings.node && core.calls.canCall($0) }
+            let peers = ids.filter { $0 != core.settings.node && core.cluster.isReachable($0) }
             askForSummaries(summaries.begin(among: Array(peers), now: core.clock.monotonicNanoseconds))
             let answer: SummaryPolls.Waiter = { [self] in completion(describeCluster(knownLayout: knownLayout)) }
             if !summaries.hold(answer) { answer() }

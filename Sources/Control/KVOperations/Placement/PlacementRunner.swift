@@ -26,10 +26,6 @@ package final class PlacementRunner: @unchecked Sendable {
     private let standby: StandbyKeeper
 
     private(set) var placing = PlacementWork()
-    /// Whether the driver has divided a group while running on this node.
-    ///
-    /// If so, the feature level for transactions across groups is proposed as soon as all members support it.
-    private var hasDivided = false
 
     init(_ core: NodeCore, _ reports: Reports, _ memberList: MemberList, _ standby: StandbyKeeper) {
         self.core = core
@@ -60,14 +56,7 @@ package final class PlacementRunner: @unchecked Sendable {
         situation.wallMilliseconds = core.host.clock.wallMilliseconds
         situation.clockToleranceMilliseconds = SteadyTime.slewMillisecondsMax
         situation.wrongClocks = core.host.wrongClocks
-        situation.oldNodes = core.cluster.nodesWithoutCoordinator
-        if core.controller.state.featureLevel < FeatureLevel.splits {
-            do { _ = try core.cluster.rise(to: UInt32(FeatureLevel.splits), for: "splits") } catch {
-                situation.refusalOfSplitLevel = error.message
-            }
-        }
         (situation.neededStandbyNodes, situation.neededStandbyReplicas) = (standby.neededNodes, standby.neededReplicas)
-        situation.featureLevelMax = core.settings.featureLevel
         situation.plantedBugs = core.settings.plantedBugs
         return situation
     }
@@ -112,8 +101,6 @@ package final class PlacementRunner: @unchecked Sendable {
         let situation = situation
         let decision = placing.driver.decide(situation)
         placing.note(decision)
-        if decision.steps.contains(where: { $0.kind == .divide }) { hasDivided = true }
-        if hasDivided, let rise = core.cluster.riseForDividing { control.proposeControl(rise.encoded) }
         for command in decision.commands { control.proposeControl(command.encoded) }
         for step in decision.steps {
             core.log.info("began a placement step", metadata: ["group": "\(step.group)", "reason": "\(step.text)"])
@@ -168,26 +155,16 @@ package final class PlacementRunner: @unchecked Sendable {
             }
             let status = placing.driver.status(situation)
             if !status.isAtRest { placing.pace.hurry() }
-            reply(.success(withOlderNodes(status).encoded))
+            reply(.success(status.encoded))
         }
     }
 
     private var placementWithoutDriver: ClusterPlacement {
-        var status = withOlderNodes(situation.overview)
+        var status = situation.overview
         status.driver = nil
         let text =
             "node \(core.settings.node) cannot ask the leader of group 0, which runs the driver; see 'kvctl status'"
         if status.isEnabled { status.waiting = [ClusterPlacement.Wait(.replicas, isBlocked: false, text)] }
-        return status
-    }
-
-    /// Marks connected nodes of older releases as reachable, although they send no reports.
-    private func withOlderNodes(_ reported: ClusterPlacement) -> ClusterPlacement {
-        var status = reported
-        let ids = status.nodes.map { NodeID(reported: $0.id) }
-        for (index, id) in ids.enumerated() where core.cluster.isConnected(id) && !core.calls.canCall(id) {
-            status.nodes[index].isReachable = true
-        }
         return status
     }
 
@@ -200,7 +177,7 @@ package final class PlacementRunner: @unchecked Sendable {
             }
             reports.collectReports { [self] in
                 let (present, leads) = (situation, core.groups[.controller]?.hasAppliedItsTerm == true)
-                let status = leads ? withOlderNodes(placing.driver.status(present)) : placementWithoutDriver
+                let status = leads ? placing.driver.status(present) : placementWithoutDriver
                 if leads, !status.isAtRest { placing.pace.hurry() }
                 completion(.success(present.zones(with: status)))
             }
@@ -274,27 +251,12 @@ package final class PlacementRunner: @unchecked Sendable {
         for change: ParsedPlacementChange,
         in present: Situation
     ) throws(ServiceError) -> [ControllerCommand] {
-        switch change {
-        case .agreeToDivide, .addGroup:
-            return try [core.cluster.riseForDividing].compactMap(\.self) + present.commands(for: change)
-        case .zones:
-            let commands = try present.commands(for: change)
-            if let level = commands.first?.raisedLevel {
-                _ = try core.cluster.rise(to: level, for: "the roles of zones")
-            }
-            if !commands.isEmpty, !core.cluster.isPlaced, let error = memberList.refusalOfConcurrentChange(besides: nil)
-            {
-                throw error
-            }
-            return commands
-        default: break
+        let commands = try present.commands(for: change)
+        // Without placement, only the commands that turn it on are accepted.
+        if !commands.isEmpty, !core.cluster.isPlaced, let error = memberList.refusalOfConcurrentChange(besides: nil) {
+            throw error
         }
-        guard case .turnOn = change, !core.cluster.isPlaced else { return try present.commands(for: change) }
-        if let error = memberList.refusalOfConcurrentChange(besides: nil) { throw error }
-        let rise = try core.cluster.rise(to: PlacementPolicy.featureLevel, for: "placement")
-        var raised = present
-        _ = raised.state.apply(rise)
-        return try [rise] + raised.commands(for: change)
+        return commands
     }
 
     /// Runs `body` if this node leads group 0, once new reports have arrived and no command is in progress.

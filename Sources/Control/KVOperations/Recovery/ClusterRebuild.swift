@@ -78,10 +78,9 @@ struct ClusterRebuild {
         plan.ballot = ballot
         plan.term = RecoveryTerms.first(after: members.surveys.flatMap(\.replicas.values).map(\.term).max() ?? 0)
         plan.firstNewReplica = state.placement == nil ? 0 : layout.firstNewReplica
-        // The lost members cannot agree to the level, and need not: they never join the new cluster.
-        let level = layout.remains.isEmpty && lostHistory == nil ? FeatureLevel.zoneRoles : FeatureLevel.commonCuts
+        
         // Repeating the first command changes nothing, but takes the log past all others, so that they accept its snapshot.
-        let raises = repeatElement(ControllerCommand.levelRaised(UInt32(level)).encoded, count: 1 + Int(controllerLead))
+        let raises = repeatElement(ControllerCommand.levelRaised(FeatureLevel.floor).encoded, count: 1 + Int(controllerLead))
         plan.commands = raises + [ControllerCommand.clusterRecovered(layout).encoded]
         return plan
     }

@@ -104,15 +104,8 @@ package final class ClusterRecoverer: @unchecked Sendable {
             if core.lifecycle.participation.isExcluded, let retirement = core.lifecycle.retirement {
                 return completion(.failure(retirement))
             }
-            var levels = core.cluster.connected.mapValues(\.featureLevel)
-            levels[core.settings.node] = core.settings.featureLevel
-            let outdated = levels.filter { $0.value < FeatureLevel.zoneRoles }.keys.ordered()
-            guard outdated.isEmpty else {
-                let text =
-                    "every survivor must run a version that has this command: upgrade \(listText("node", outdated))"
-                return completion(.success(ClusterRecovery(.blocked, text, in: core.identity.cluster)))
-            }
-            core.calls.callAll(levels.keys.ordered(), .recoverySurvey, NodeSurvey.question) { answers in
+            let nodes = ([core.settings.node] + core.cluster.connected.keys).ordered()
+            core.calls.callAll(nodes, .recoverySurvey, NodeSurvey.question) { answers in
                 var surveys: [NodeSurvey] = []
                 for (node, answer) in answers {
                     do { surveys.append(try NodeSurvey(decoding: answer.get())) } catch {

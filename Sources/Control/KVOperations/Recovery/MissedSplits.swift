@@ -90,9 +90,8 @@ struct MissedSplits {
         var (commands, changed) = ([ControllerCommand](), Set<ShardID>())
         while let ranges = state.shardMap?.ranges, ranges.count < shardCountMin || state.plannedSplit != nil {
             guard let split = split(after: ranges, planned: state.plannedSplit) else { return nil }
-            let level = max(state.featureLevel, UInt32(FeatureLevel.splits))
             let steps: [ControllerCommand] = [
-                .levelRaised(level), .splitPlanned(split.shard, cut: split.cut), .shardSplit(cut: split.cut),
+                .levelRaised(FeatureLevel.floor), .splitPlanned(split.shard, cut: split.cut), .shardSplit(cut: split.cut),
             ]
             for step in steps {
                 let outcome = state.apply(step)

@@ -179,9 +179,6 @@ struct RecoveryPlanner {
             report = report.at(.blocked, loss.refusal + adviceOnStandby)
             report.lostSlots = Self.joined(loss.slots).map { "\($0.lowerBound)-\($0.upperBound - 1)" }
         }
-        if !rebuild.layout.remains.isEmpty, state.featureLevel < FeatureLevel.commonCuts {
-            report.warnings.append("This raises the feature level, so earlier releases can no longer open the data.")
-        }
         var isConsistent = false
         if let standby {
             let isCovered = standby.groups.allSatisfy { rebuild.kept[$0.group]?.index ?? .max >= $0.appliedIndex }

@@ -58,7 +58,7 @@ package final class ReplicaKeeper: @unchecked Sendable {
         let isPlaced = state.placement != nil
         core.host.isPlacementOn = isPlaced
         core.storage.shared.discardsReleased = isPlaced
-        if state.featureLevel >= FeatureLevel.extendedTables { core.storage.shared.writesExtendedTables = true }
+        if state.featureLevel >= FeatureLevel.floor { core.storage.shared.writesExtendedTables = true }
         guard isPlaced || state.groups.count > core.groups.count, core.lifecycle.isFormed, !core.lifecycle.isStopping,
             !core.lifecycle.isRemoved, !core.lifecycle.isRecovering
         else { return }

@@ -133,7 +133,7 @@ package final class ShardMover: @unchecked Sendable {
             // The lost writes of the shard may have had higher versions.
             let jump = ShardOrder.continueRevisions(from: core.host.clock.wallMilliseconds * 1_000)
             group.propose(jump, shard: shard, epoch: arrival.epoch)
-        } else if core.controller.state.featureLevel >= FeatureLevel.etcd {
+        } else {
             for (served, epoch) in next.revivedShards(of: shard) { group.proposeMissedJump(of: served, epoch: epoch) }
         }
         let step = if case .split(let split, _, _) = next { "split at slot \(split.cut)" } else { "\(next)" }

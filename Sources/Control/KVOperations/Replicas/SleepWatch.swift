@@ -65,10 +65,9 @@ package final class SleepWatch: @unchecked Sendable {
         for group in core.groups.sorted { group.suspect(node) }
     }
 
-    /// Whether group 0 has a leader that reports silent nodes; a leader that runs an earlier release does not.
+    /// Whether group 0 has a leader that can report silent nodes to this one.
     private func isWatched(by control: GroupReplica) -> Bool {
-        guard control.stopReason == nil, let leader = control.leaderNode else { return false }
-        return control.isLeader || core.cluster.connected[leader]?.featureLevel ?? 0 >= FeatureLevel.splits
+        control.stopReason == nil && control.leaderNode.map(core.cluster.isReachable) == true
     }
 
     private func isHealthy(at now: UInt64) -> Bool {

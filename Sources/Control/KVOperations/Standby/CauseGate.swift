@@ -328,7 +328,6 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
 
     /// Takes commit indexes that were confirmed by a poll that began at `askedAt`.
     func note(_ indexes: [GroupID: LogIndex], askedAt: UInt64) {
-        trust.note(indexes, askedAt: askedAt)
         for (group, track) in tracks {
             guard let wait = track.wait, wait.since < askedAt, let cause = missingCause(of: group),
                 let source = progress.source(of: cause, store.record.roster)
@@ -363,7 +362,6 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             isLogFull || isLogLong
             ? "its log has reached \(isLogFull ? "the end of the disk" : "log.retained_max")"
             : absent.min().map { "group \($0) has no standby replica" }
-                ?? cut.outdatedNode.map(CommonCut.outdatedText)
         let patience = hasGivenUp ? Self.catchUpNanoseconds : Self.hopelessNanoseconds
         for (group, track) in tracks.filter({ $0.value.wait != nil }).ordered(by: { $0.key < $1.key }) {
             guard let wait = track.wait, let cause = missingCause(of: group) else { continue }

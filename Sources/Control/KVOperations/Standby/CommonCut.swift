@@ -30,19 +30,8 @@ final class CommonCut: @unchecked Sendable {
     ///
     /// A standby without a recovery point has nothing to protect, and may lack whole groups for a long time.
     var isWaived: Bool {
-        store.record.doubt != nil && (givenUpAt != nil || store.record.point == nil || outdatedNode != nil)
+        store.record.doubt != nil && (givenUpAt != nil || store.record.point == nil )
     }
-
-    /// A standby node that knows no horizon.
-    ///
-    /// It announces only what it has applied, and may wait for entries that wait for the horizon here.
-    var outdatedNode: NodeID? {
-        store.record.roster.nodes.first {
-            core.cluster.connected[$0].map { $0.featureLevel < FeatureLevel.commonCuts } == true
-        }
-    }
-
-    static func outdatedText(_ node: NodeID) -> String { "standby node \(node) runs an earlier release" }
 
     /// Follows the ledger's horizon.
     ///

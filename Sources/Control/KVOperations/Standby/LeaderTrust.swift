@@ -24,7 +24,6 @@ final class LeaderTrust: @unchecked Sendable {
     private var standings: [NodeID: [GroupID: Standing]] = [:]
     /// The groups in which Raft has found an entry of another history, until a leader has been asked again.
     private var contradicted: Set<GroupID> = []
-    private var unpolled = UnpolledLeaders()
     /// How often each node has disconnected; an answer counts only for the connection on which it was asked.
     private var disconnections: [NodeID: Int] = [:]
 
@@ -33,7 +32,6 @@ final class LeaderTrust: @unchecked Sendable {
     func peerDisconnected(_ node: NodeID) {
         assert(core.home.isCurrentOrIdle)
         standings[node] = nil
-        unpolled.remove(node)
         disconnections[node, default: 0] += 1
     }
 
@@ -48,15 +46,11 @@ final class LeaderTrust: @unchecked Sendable {
         case .asked(_, let appliedIndex): formerIndex = appliedIndex
         default: break
         }
-        guard let peer = core.cluster.connected[node] else { return false }
+        guard core.cluster.isConnected(node) else { return false }
         // An empty replica has nothing to lose.
         guard group.commitIndex > 0 else {
             if !hasConflict { trustOnly(node, toLead: group.id) }
             return !hasConflict
-        }
-        guard peer.featureLevel >= FeatureLevel.commonCuts else {
-            if !hasConflict { unpolled.add(node, of: group.id, at: group.commitIndex, now: now) }
-            return false
         }
         standings[node, default: [:]][group.id] = .asked(at: now, appliedIndex: group.appliedIndex)
         ask(node, about: group, formerIndex: formerIndex)
@@ -74,54 +68,16 @@ final class LeaderTrust: @unchecked Sendable {
         }
         // The replica's own term must not filter the leaders' claims, because the main site may have lost terms.
         let leader = core.leaders.remoteLeader(of: group.id, nil) ?? core.leaders.leader(of: group.id)
-        // A poll does not tell whether a recovery has given the replica up, so an older release is believed here.
-        if let leader, isOlderRelease(leader) { return store.record.conflicts[group.id] == nil }
         return leader.map { trusts($0, toLead: group) } == true
     }
 
-    private func isOlderRelease(_ node: NodeID) -> Bool {
-        core.cluster.connected[node]?.featureLevel ?? .max < FeatureLevel.commonCuts
-    }
-
-    /// Whether a leader waits for a poll.
-    var needsPoll: Bool { !unpolled.isEmpty }
-
-    /// Judges the leaders that cannot answer a `HistoryCheck`, by the commit indexes that a poll has confirmed.
-    func note(_ indexes: [GroupID: LogIndex], askedAt: UInt64) {
-        assert(core.home.isCurrentOrIdle)
-        for verdict in unpolled.verdicts(by: indexes, askedAt: askedAt) {
-            if verdict.isBehind {
-                takeFromOlderRelease(.shorterLog, from: verdict.node, verdict.group, at: verdict.index)
-            } else {
-                trustOnly(verdict.node, toLead: verdict.group)
-            }
-        }
-    }
-
     /// Forgets a replica that has been deleted, or has begun to vote.
-    func forget(_ group: GroupID) {
-        unpolled.remove(group)
-        contradicted.remove(group)
-    }
-
-    /// Such a leader names no fork time.
-    private func takeFromOlderRelease(
-        _ verdict: HistoryCheck.Verdict,
-        from node: NodeID,
-        _ group: GroupID,
-        at index: LogIndex
-    ) {
-        unpolled.remove(group)
-        take(.init(verdict: verdict, forkTime: core.host.clock.wallMilliseconds), from: node, group, at: index)
-    }
+    func forget(_ group: GroupID) { contradicted.remove(group) }
 
     /// Ends the trust in a leader whose entry differs from a committed one, although the check did not show that.
     func noteOtherHistory(of node: NodeID, in group: GroupReplica) {
         assert(core.home.isCurrentOrIdle)
         standings[node]?[group.id] = nil
-        if isOlderRelease(node) {
-            return takeFromOlderRelease(.otherEntry, from: node, group.id, at: group.commitIndex)
-        }
         // The leader's next answer has the fork time.
         contradicted.insert(group.id)
     }
@@ -130,7 +86,6 @@ final class LeaderTrust: @unchecked Sendable {
     private func trustOnly(_ node: NodeID, toLead group: GroupID) {
         for other in Array(standings.keys) { standings[other]?[group] = nil }
         standings[node, default: [:]][group] = .trusted
-        unpolled.remove(group)
     }
 
     /// `formerIndex` is the replica's applied index when the node was last asked.

@@ -61,7 +61,7 @@ struct CutAnswer: Sendable, Equatable {
     var doubt: String?
     var point: RecoveryPoint?
     /// Nil if the node runs a release without a common cut.
-    var horizon: UInt64?
+    var horizon: UInt64 = 0
     /// Whether the node has a replica that waits for the horizon.
     var awaitsHorizon = false
     /// The time of the newest entry of each replica.
@@ -107,8 +107,8 @@ struct Settling {
         let isHeard = all.allSatisfy { sender in
             sender.announced.allSatisfy { group, index in hearers.allSatisfy { $0.heard[group] ?? 0 >= index } }
         }
-        let horizon = all.compactMap(\.horizon).max()
-        let hasOneHorizon = hearers.compactMap(\.horizon).allSatisfy { $0 == horizon }
+        let horizon = all.map(\.horizon).max()
+        let hasOneHorizon = hearers.map(\.horizon).allSatisfy { $0 == horizon }
         let isFinal = before == replicas && isHeard && hasOneHorizon && all.allSatisfy(\.isAtRest)
         guard isFinal || isApplying || busyRounds >= Self.busyRoundsMax || stuckRounds >= Self.stuckRoundsMax else {
             return nil
@@ -149,7 +149,6 @@ struct Settling {
             result.missingGroups.first.map { "group \($0) has no standby replica with data" },
             nodes.lazy.compactMap { answers[$0]?.doubt }.first,
             isFinal ? regression(of: result.groups, answers) : unrest(answers),
-            nodes.first { groups.count > 2 && answers[$0]?.horizon == nil }.map(CommonCut.outdatedText),
         ]
         result.inconsistency = reasons.compactMap { $0 }.first
         return result

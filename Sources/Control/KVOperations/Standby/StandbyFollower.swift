@@ -43,11 +43,7 @@ final class StandbyFollower: @unchecked Sendable {
 
     private var now: UInt64 { core.clock.monotonicNanoseconds }
     private var roster: StandbyRoster { store.record.roster }
-    private var peers: [NodeID] { roster.nodes.filter { $0 != core.settings.node && core.calls.canCall($0) } }
-
-    private func knowsCuts(_ node: NodeID) -> Bool {
-        core.cluster.connected[node]?.featureLevel ?? core.settings.featureLevel >= FeatureLevel.commonCuts
-    }
+    private var peers: [NodeID] { roster.nodes.filter { $0 != core.settings.node && core.cluster.isReachable($0) } }
 
     private func isUp(_ node: NodeID) -> Bool {
         wasHeard(node) && (node == core.settings.node || core.cluster.isConnected(node))
@@ -65,10 +61,7 @@ final class StandbyFollower: @unchecked Sendable {
     }
 
     /// Why this node cannot vouch for the standby's consistency, even if all nodes answer.
-    var doubt: String? {
-        let outdated = roster.hasFurtherGroups ? gate.cut.outdatedNode.map(CommonCut.outdatedText) : nil
-        return damage ?? store.record.doubt ?? outdated
-    }
+    var doubt: String? { damage ?? store.record.doubt }
 
     // MARK: Progress
 
@@ -148,9 +141,7 @@ final class StandbyFollower: @unchecked Sendable {
         var sent = notice
         sent.horizon = gate.progress.horizon
         let payload = sent.encoded
-        for node in nodes {
-            core.calls.tell(node, .standbyProgress, knowsCuts(node) ? payload : sent.encodedForLevel13)
-        }
+        for node in nodes { core.calls.tell(node, .standbyProgress, payload) }
     }
 
     /// The other nodes must hear this before a poll lets the main site remove the node.
@@ -197,7 +188,7 @@ final class StandbyFollower: @unchecked Sendable {
         store.saveIfDue()
         let report = report
         announce(isDispensable: !report.isNeeded && !holdsData)
-        if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp || gate.trust.needsPoll
+        if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp 
             || tickCount % Self.idleTicks == 0
             || report.inconsistency != polledReport.inconsistency || report.isNeeded != polledReport.isNeeded
             || report.releasedReplicas != polledReport.releasedReplicas
@@ -213,9 +204,8 @@ final class StandbyFollower: @unchecked Sendable {
         var sample = CommitSample(askedAt: now, milliseconds: core.host.clock.wallMilliseconds)
         (sample.loggedTime, sample.storedIndexes) = (loggedTime, gate.progress.storedIndexes)
         samples[sample.askedAt] = (sample, nodes.count)
-        let poll = StandbyPoll(rosterIndex: roster.index, report: report)
+        let payload = StandbyPoll(rosterIndex: roster.index, report: report).encoded
         for node in nodes {
-            let payload = knowsCuts(node) ? poll.encoded : poll.encodedForLevel13
             core.calls.call(node, .standbyPoll, payload, timeoutNanoseconds: StandbyBoard.silenceNanoseconds) {
                 [weak self, askedAt = sample.askedAt] in
                 guard let self else { return }
@@ -293,8 +283,8 @@ final class StandbyFollower: @unchecked Sendable {
         return report
     }
 
-    /// After a conflict no successor catches up, and a node of an earlier release does not tell its durable point.
-    private var passesPointOn: Bool { !gate.isFrozen && gate.cut.outdatedNode == nil }
+    /// After a conflict, no successor catches up.
+    private var passesPointOn: Bool { !gate.isFrozen }
 
     /// Whether a silent node may need this node's point and horizon, to apply its entries again after a crash.
     private var holdsPointForSilentNode: Bool {

@@ -60,16 +60,6 @@ extension StandbyRecord {
 
 extension ProgressNotice {
     var encoded: [UInt8] {
-        var bytes = encodedForLevel13
-        bytes.append(fields: horizon)
-        for replica in replicas {
-            bytes.append(fields: replica.storedIndex, replica.hasConflict, replica.prefix.released.ordered())
-        }
-        bytes.append(fields: pointIndexes, durablePointIndexes, isDispensable)
-        return bytes
-    }
-
-    var encodedForLevel13: [UInt8] {
         var bytes = [UInt8](fields: isComplete)
         bytes.append(list: replicas) { bytes, replica in
             let prefix = replica.prefix
@@ -82,6 +72,11 @@ extension ProgressNotice {
             prefix.removedGroups.ordered().write(to: &bytes)
             bytes.append(ifPresent: replica.awaited)
         }
+        bytes.append(fields: horizon)
+        for replica in replicas {
+            bytes.append(fields: replica.storedIndex, replica.hasConflict, replica.prefix.released.ordered())
+        }
+        bytes.append(fields: pointIndexes, durablePointIndexes, isDispensable)
         return bytes
     }
 
@@ -98,7 +93,6 @@ extension ProgressNotice {
                     )
                 }
             )
-            guard !reader.isAtEnd else { return notice }
             notice.horizon = try reader.readVarint()
             for position in notice.replicas.indices {
                 notice.replicas[position].storedIndex = try reader.readVarint()
@@ -114,16 +108,11 @@ extension ProgressNotice {
 
 extension StandbyPoll {
     var encoded: [UInt8] {
-        var bytes = encodedForLevel13
-        bytes.append(fields: report.conflict, report.isReplaced, report.isNeeded, report.releasedReplicas != nil)
-        if let released = report.releasedReplicas { bytes.append(table: released) { $0.append(fields: $1) } }
-        return bytes
-    }
-
-    var encodedForLevel13: [UInt8] {
         var bytes = [UInt8](fields: rosterIndex)
         bytes.append(ifPresent: report.point)
         bytes.append(fields: report.lag, report.hindrance, report.inconsistency)
+        bytes.append(fields: report.conflict, report.isReplaced, report.isNeeded, report.releasedReplicas != nil)
+        if let released = report.releasedReplicas { bytes.append(table: released) { $0.append(fields: $1) } }
         return bytes
     }
 
@@ -136,7 +125,6 @@ extension StandbyPoll {
                 hindrance: reader.readText(),
                 inconsistency: reader.readText()
             )
-            guard !reader.isAtEnd else { return StandbyPoll(rosterIndex: rosterIndex, report: report) }
             report.conflict = try reader.readText()
             (report.isReplaced, report.isNeeded) = (try reader.readFlag(), try reader.readFlag())
             if try reader.readFlag() {
@@ -184,7 +172,7 @@ extension CutAnswer {
         }
         bytes.append(fields: isAtRest, announced, heard, groups, doubt ?? "")
         bytes.append(ifPresent: point)
-        if let horizon { bytes.append(fields: horizon, awaitsHorizon, lastTimes) }
+        bytes.append(fields: horizon, awaitsHorizon, lastTimes)
         return bytes
     }
 
@@ -208,7 +196,6 @@ extension CutAnswer {
                 doubt: reader.readReason(),
                 point: reader.readPoint()
             )
-            guard !reader.isAtEnd else { return answer }
             (answer.horizon, answer.awaitsHorizon) = (try reader.readVarint(), try reader.readFlag())
             answer.lastTimes = try reader.readIndexes()
             return answer

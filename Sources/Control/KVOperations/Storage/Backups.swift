@@ -169,8 +169,7 @@ package final class Backups: @unchecked Sendable {
                 lastRound: rounds[part.name.shard].map { .init(generation: $0.generation, counter: $0.counter) },
                 slots: part.mark.slots,
                 hasEtcd: part.mark.flags.contains(.holdsEtcd),
-                hasLongStrings: part.mark.flags.contains(.holdsLongStrings),
-                hasExtendedTables: part.hasExtendedTables
+                hasLongStrings: part.mark.flags.contains(.holdsLongStrings)
             )
         }
         return (folder, .init(id: group.id, index: checkpoint.index, term: checkpoint.term, tablets: tablets))

@@ -35,17 +35,6 @@ package final class RuleChanges: @unchecked Sendable {
             // Check for a lockout here too, because this node's configuration may require authentication while the
             // leader's does not.
             if let refusal = users.lockOut(by: command) { return completion(.failure(refusal)) }
-            // Check here that all members support the command. A leader of an older release could not decode the
-            // command, so its error would not explain the problem.
-            if let feature = command.requiredFeature, feature.level >= FeatureLevel.operations,
-                core.controller.state.featureLevel < feature.level
-            {
-                do throws(ServiceError) {
-                    _ = try core.cluster.rise(to: UInt32(feature.level), for: feature.name)
-                } catch {
-                    return completion(.failure(error))
-                }
-            }
             send(command.encoded, completion)
         }
     }
@@ -67,8 +56,8 @@ package final class RuleChanges: @unchecked Sendable {
 
     /// Logs a command in group 0, which this node must lead, and replies with the number of users that it removed.
     package func order(_ payload: [UInt8], from asker: NodeID, reply: @escaping CallCompletion) throws {
-        var command = try payload.withUnsafeBytes { try AccessCommand($0) }
-        let group = try core.controllerClient.controllerForOrders()
+        let command = try payload.withUnsafeBytes { try AccessCommand($0) }
+        _ = try core.controllerClient.controllerForOrders()
         if let refusal = users.lockOut(by: command) { throw refusal }
         var trial = core.controller.access
         let outcome = trial.apply(command)
@@ -77,11 +66,6 @@ package final class RuleChanges: @unchecked Sendable {
         var count: [UInt8] = []
         count.append(varint: UInt64(removed.count))
         guard outcome == .applied else { return reply(.success(count)) }
-        // Use the older single-user command if possible, because it works at every feature level.
-        if case .removeUsers = command, removed.count == 1 { command = .removeUser(removed[0]) }
-        if let feature = command.requiredFeature {
-            try core.controllerClient.raiseFeatureLevel(to: feature.level, for: feature.name, in: group)
-        }
         users.change(command) { [self, count] error in
             if let error { return reply(.failure(error)) }
             core.home.execute { [self] in awaitPeers(of: asker) { reply(.success(count)) } }

@@ -31,7 +31,7 @@ extension PlacementCycle {
         memory.oversizedSince = splitNeeds.oversizedSince
         // If the group of the planned split has no leader, no split can proceed. Balancing must then not wait for
         // splits.
-        guard situation.refusalOfSplitLevel == nil, splittingGroup.map({ $0.leader != nil }) ?? true else { return }
+        guard  splittingGroup.map({ $0.leader != nil }) ?? true else { return }
         awaitsSmallerGroups =
             splittingGroup.map { $0.shards.count == 1 } == true
             || splitNeeds.due.contains { $0.isForBalance && lastingObstacle(to: $0) == nil }
@@ -46,7 +46,6 @@ extension PlacementCycle {
         let due = splitNeeds.due
         guard let first = due.first else { return }
         let all = "split \(Words.list("shard", due.map(\.shard))) (\(reason(for: first)))"
-        if let refusal = situation.refusalOfSplitLevel { return block(.bytes, "\(all): \(refusal)") }
         if let planned = state.plannedSplit { return wait(.bytes, "\(all): shard \(planned.shard) is split first") }
         // A node counts as cleaning until all replicas of its groups are clean, because the node's own replica may not
         // have begun to clean yet.
@@ -73,7 +72,6 @@ extension PlacementCycle {
         var step = PlacementStep(.split, groups[need.group].id)
         step.shard = need.shard
         guard let split = state.middleSplit(of: need.shard), mayBegin(step, for: .bytes) else { return false }
-        if state.featureLevel < FeatureLevel.splits { _ = propose(.levelRaised(UInt32(FeatureLevel.splits))) }
         guard begin(step, .splitPlanned(need.shard, cut: split.cut), .bytes, reason(for: need)) else { return false }
         // A forecast finishes the split immediately, so that it does not need one cycle per split.
         return limitsTransfers || propose(.shardSplit(cut: split.cut)) == nil

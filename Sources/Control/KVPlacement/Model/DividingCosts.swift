@@ -10,11 +10,4 @@ package enum DividingCosts {
         "With several groups, transactions and scripts still work on any keys. Across groups, they take \(latency)"
         + " and share one thread, so job scripts reach \(jobRate). Outside MULTI, MSET, MGET and DEL are atomic only"
         + " within a group."
-
-    /// The warning that `oldNodes` do not support transactions across groups; nil if the list is empty.
-    static func warning(about oldNodes: [NodeID]) -> String? {
-        guard !oldNodes.isEmpty else { return nil }
-        return "Upgrade \(Words.list("node", oldNodes)) first: until then, a transaction or script fails if its keys"
-            + " are in different groups."
-    }
 }

@@ -16,12 +16,6 @@ package struct Situation: Sendable {
     package var wrongClocks: Set<NodeID> = []
     /// How far a group's logged time may be ahead of the clock before its shard moves are blocked.
     package var clockToleranceMilliseconds: UInt64 = 0
-    /// The members whose release lacks transactions across groups.
-    package var oldNodes: [NodeID] = []
-    /// Why the feature level cannot rise to `FeatureLevel.splits`; nil if it can, or already has.
-    package var refusalOfSplitLevel: String?
-    /// The newest feature level that the leader of group 0 supports.
-    package var featureLevelMax = UInt32(FeatureLevel.zoneRoles)
     /// Why the standby may lack a shard that has moved; only a switch depends on it.
     package var standbyShortfall: String?
     /// The nodes that must not leave the standby yet, even without a replica, each with the reason.
@@ -70,14 +64,11 @@ package struct Situation: Sendable {
         return age < Self.weekMilliseconds ? age : nil
     }
 
-    var costsOfDividing: [String] { [DividingCosts.text, DividingCosts.warning(about: oldNodes)].compactMap(\.self) }
-
     /// A message that asks the operator for consent to divide the only data group; nil if no consent is needed.
     var questionOnDividing: String? {
         guard settings.divide == .ask, state.placement?.mayDivide != true, let age = multiSlotAge else { return nil }
         // Many commands repeat this text, so the costs are left to the command that it names.
-        let upgrade = DividingCosts.warning(about: oldNodes).map { " " + $0 } ?? ""
         return "clients used several slots atomically \(Words.time(age * 1_000_000)) ago, so dividing needs your"
-            + " agreement.\(upgrade) Run 'kvctl placement divide'"
+            + " agreement. Run 'kvctl placement divide'"
     }
 }

@@ -17,7 +17,6 @@ extension EtcdCommand {
     package func request(in slot: Slot, _ consistency: Consistency = .linearizable) -> RequestBatch {
         var batch = RequestBatch()
         batch.etcd(isWrite ? .etcdWrite : .etcdRead, slot, consistency, needsNoRoom: needsNoRoom, encode)
-        if case .deleteMany = self { batch.requireForLast(FeatureLevel.largeRemovals) }
         return batch
     }
 

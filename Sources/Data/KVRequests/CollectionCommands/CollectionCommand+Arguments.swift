@@ -22,7 +22,7 @@ extension CollectionCommand {
     /// The command that runs a client's call with these arguments, which is usually `self`.
     ///
     /// GEORADIUS without STORE becomes its `_RO` variant, which does not go through the log. An option that is newer
-    /// than its command selects a variant with a higher feature level, because older replicas would refuse the option.
+    /// than its command selects a variant, because the command itself refuses that option in old log entries.
     package func variant(count: Int, _ argument: (Int) -> UnsafeRawBufferPointer) -> CollectionCommand {
         switch self {
         case .georadius where radiusDestination(count: count, argument) == nil: .georadiusRO

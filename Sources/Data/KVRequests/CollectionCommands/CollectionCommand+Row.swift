@@ -12,8 +12,7 @@ extension CollectionCommand {
 
         /// Creates the command-table row for one command.
         ///
-        /// By default, the name is that of the command's enum case, and the type and feature level come from the row's
-        /// `Group`.
+        /// By default, the name is that of the command's enum case, and the type comes from the row's `Group`.
         init(
             _ command: CollectionCommand,
             _ arity: Int8,
@@ -23,7 +22,6 @@ extension CollectionCommand {
             reach: Reach = .nothing,
             event: KeyEvent? = nil,
             type: ValueType? = nil,
-            level: UInt8 = 0,
             name: String? = nil,
             usage: String = "",
             _ summary: String?
@@ -39,8 +37,7 @@ extension CollectionCommand {
                 flags: flags,
                 keys: keys,
                 event: event,
-                type: type,
-                level: level
+                type: type
             )
         }
     }
@@ -49,11 +46,10 @@ extension CollectionCommand {
     package struct Group: Sendable {
         package let rows: [Row]
 
-        init(type: ValueType? = nil, level: UInt8, _ rows: [Row]) {
+        init(type: ValueType? = nil, _ rows: [Row]) {
             self.rows = rows.map { row in
                 var row = row
                 row.traits.type = row.traits.type ?? type
-                row.traits.level = max(row.traits.level, level)
                 return row
             }
         }
@@ -68,7 +64,6 @@ extension CollectionCommand {
         let keys: KeyLayout
         let event: KeyEvent?
         var type: ValueType?
-        var level: UInt8
     }
 
     /// How a command changes its keys.

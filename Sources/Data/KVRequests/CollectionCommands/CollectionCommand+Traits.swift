@@ -36,9 +36,6 @@ extension CollectionCommand {
     /// It is not used if the command's implementation reports events itself.
     package var usualEvent: KeyEvent? { traits.event }
 
-    /// The lowest feature level at which every node knows the command.
-    package var featureLevel: UInt8 { traits.level }
-
     /// Whether the command can change anything, and so goes through the log.
     package var isWrite: Bool { traits.effect != .read }
 

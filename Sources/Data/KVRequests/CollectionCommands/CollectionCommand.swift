@@ -181,7 +181,7 @@ package enum CollectionCommand: UInt8, Sendable, CaseIterable {
     case xgroupDestroy = 210
     case xgroupCreateConsumer = 211
     case xgroupDelConsumer = 212
-    /// The variant of `load` for streams; it is separate because streams need a higher feature level.
+    /// The variant of `load` for streams.
     case xload = 213
     case xackdel = 214
     case xdelex = 215

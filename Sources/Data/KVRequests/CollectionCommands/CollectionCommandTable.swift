@@ -7,17 +7,16 @@ import KVBase
 //
 // To add a command:
 // 1. Give it a number in `CollectionCommand`.
-// 2. Add its row, with a `level:` that no released version has. Older nodes cannot apply the command.
+// 2. Add its row. Released nodes cannot apply the command, so it needs a new feature level (docs/formats/versions.md).
 // 3. Implement it in KVCollections, starting at `Call.dispatch()`.
 
 private typealias Row = CollectionCommand.Row
-private let level9 = FeatureLevel.installations
 
 // swift-format-ignore
 extension CollectionCommand.Group {
     static let all: [Self] = [hash, list, set, sortedSet, geo, stream, bitmap, hyperLogLog, string, generic]
 
-    package static let hash = Self(type: .hash, level: FeatureLevel.collections, [
+    package static let hash = Self(type: .hash, [
         Row(.hset, -4, .write, [.quick, .joinsSeries], event: .hset,
             "Sets fields, and returns how many are new."),
         Row(.hsetnx, 4, .write, [.quick, .joinsSeries], event: .hset, "Sets a field if it is absent."),
@@ -45,15 +44,15 @@ extension CollectionCommand.Group {
             "Sets the expiry of fields as Unix time in milliseconds."),
         Row(.hpersist, -5, .write, .quick, event: .hpersist, "Removes the expiry of fields."),
         Row(.hpexpiretime, -5, .read, .quick, "Returns when fields expire in milliseconds since 1970."),
-        Row(.hgetdel, -5, .remove, [.quick, .revealsContent], reach: .named, event: .hdel, level: level9,
+        Row(.hgetdel, -5, .remove, [.quick, .revealsContent], reach: .named, event: .hdel,
             "Removes fields and returns their values."),
-        Row(.hgetex, -5, .write, [.quick, .revealsContent, .namesMoments], reach: .named, level: level9,
+        Row(.hgetex, -5, .write, [.quick, .revealsContent, .namesMoments], reach: .named,
             "Reads fields and changes their expiry."),
-        Row(.hsetex, -6, .write, [.quick, .namesMoments], level: level9,
+        Row(.hsetex, -6, .write, [.quick, .namesMoments],
             "Sets fields together with their expiry."),
     ])
 
-    package static let list = Self(type: .list, level: FeatureLevel.collections, [
+    package static let list = Self(type: .list, [
         Row(.lpush, -3, .write, [.quick, .joinsSeries], event: .lpush, "Adds elements at the front."),
         Row(.rpush, -3, .write, [.quick, .joinsSeries], event: .rpush, "Adds elements at the end."),
         Row(.lpushx, -3, .write, [.quick, .joinsSeries], event: .lpush,
@@ -80,7 +79,7 @@ extension CollectionCommand.Group {
             "Moves the last element of a list to the front of another."),
     ])
 
-    package static let set = Self(type: .set, level: FeatureLevel.collections, [
+    package static let set = Self(type: .set, [
         Row(.sadd, -3, .write, [.quick, .joinsSeries], event: .sadd, "Adds members."),
         Row(.srem, -3, .remove, [.quick, .joinsSeries], event: .srem, "Removes members."),
         Row(.smembers, 2, .read, [], reach: .all, "Lists all members."),
@@ -104,7 +103,7 @@ extension CollectionCommand.Group {
             "Stores the difference of sets in one slot."),
     ])
 
-    package static let sortedSet = Self(type: .sortedSet, level: FeatureLevel.collections, [
+    package static let sortedSet = Self(type: .sortedSet, [
         Row(.zadd, -4, .write, [.quick, .joinsSeries], event: .zadd,
             "Adds members, or changes their scores."),
         Row(.zincrby, 4, .write, [.quick, .revealsContent, .joinsSeries], event: .zincr,
@@ -136,7 +135,7 @@ extension CollectionCommand.Group {
             "Pops members from the first of several sorted sets that exists."),
         Row(.zrandmember, -2, .read, .needsSeed, reach: .countAfterKey, "Returns random members."),
         Row(.zscan, -3, .read, [], reach: .countOption(default: 100), "Goes through the members page by page."),
-        Row(.zscanMembers, -4, .read, [], reach: .countOption(default: 100), level: level9, nil),
+        Row(.zscanMembers, -4, .read, [], reach: .countOption(default: 100), nil),
         Row(.zinter, -3, .read, [], keys: .counted, reach: .all, "Intersects sorted sets in one slot."),
         Row(.zintercard, -3, .read, [], keys: .counted, "Counts the intersection of sorted sets in one slot."),
         Row(.zinterstore, -4, .store, [], keys: .firstAndCounted, reach: .all, event: .zinterstore,
@@ -150,7 +149,7 @@ extension CollectionCommand.Group {
             "Stores the difference of sorted sets in one slot."),
     ])
 
-    package static let geo = Self(type: .sortedSet, level: FeatureLevel.applications, [
+    package static let geo = Self(type: .sortedSet, [
         Row(.geoadd, -5, .write, .quick, event: .zadd, "Adds places, or moves them."),
         Row(.geodist, -4, .read, .quick, "Returns the distance between two places."),
         Row(.geohash, -2, .read, .quick, "Returns the geohashes of places."),
@@ -167,7 +166,7 @@ extension CollectionCommand.Group {
             "Finds the places around a member."),
     ])
 
-    package static let stream = Self(type: .stream, level: FeatureLevel.applications, [
+    package static let stream = Self(type: .stream, [
         Row(.xadd, -5, .write, [.quick, .joinsSeries], event: .xadd,
             "Appends an entry, and can trim the stream."),
         Row(.xlen, 2, .read, .quick, "Counts the entries."),
@@ -176,9 +175,9 @@ extension CollectionCommand.Group {
             "Reads a range of entries, the newest first."),
         Row(.xtrim, -4, .remove, [], event: .xtrim, "Removes the oldest entries."),
         Row(.xdel, -3, .remove, .quick, event: .xdel, "Removes entries by their ids."),
-        Row(.xdelex, -5, .remove, .quick, level: level9,
+        Row(.xdelex, -5, .remove, .quick,
             "Removes entries, and says what happens to those that groups still need."),
-        Row(.xackdel, -6, .remove, .quick, level: level9, "Acknowledges entries and removes them."),
+        Row(.xackdel, -6, .remove, .quick, "Acknowledges entries and removes them."),
         Row(.xsetid, -3, .write, .quick, event: .xsetid, "Sets the stream's last id and its counters."),
         Row(.xack, -4, .remove, .quick, "Acknowledges entries that a group has delivered."),
         Row(.xpending, -3, .read, [], "Lists the entries that are delivered but not acknowledged."),
@@ -206,13 +205,13 @@ extension CollectionCommand.Group {
         Row(.xinfoConsumers, 3, .read, [], name: "xinfo|consumers",
             usage: "key group", "Lists the consumers of a group."),
         Row(.xload, -6, .write, .namesMoments, event: .restore, nil),
-        Row(.xaddWithPolicy, -5, .write, [], level: level9, nil),
-        Row(.xtrimWithPolicy, -4, .remove, [], level: level9, nil),
+        Row(.xaddWithPolicy, -5, .write, [], nil),
+        Row(.xtrimWithPolicy, -4, .remove, [], nil),
         Row(.xready, -3, .read, .quick, nil),
         Row(.xlast, 2, .read, .quick, nil),
     ])
 
-    package static let bitmap = Self(level: FeatureLevel.collections, [
+    package static let bitmap = Self([
         Row(.setbit, 4, .write, [.revealsContent, .changesBitmap], event: .setbit,
             "Sets or clears a bit, and returns its old value."),
         Row(.getbit, 3, .read, .quick, "Reads a bit."),
@@ -225,27 +224,27 @@ extension CollectionCommand.Group {
         Row(.bitfieldRO, -2, .read, .quick, name: "bitfield_ro", "Reads integers of any width."),
     ])
 
-    package static let hyperLogLog = Self(level: FeatureLevel.applications, [
+    package static let hyperLogLog = Self([
         Row(.pfadd, -2, .write, .quick, event: .pfadd, "Adds elements to a HyperLogLog."),
         Row(.pfcount, -2, .read, .quick, keys: .all,
             "Estimates the number of distinct elements in one or more HyperLogLogs."),
         Row(.pfmerge, -2, .merge, [], keys: .all, "Merges HyperLogLogs into the first."),
     ])
 
-    package static let string = Self(level: FeatureLevel.collections, [
+    package static let string = Self([
         Row(.lcs, -3, .read, [], keys: .firstTwo, reach: .string,
             "Finds the longest common subsequence of two strings in one slot."),
-        Row(.digest, 2, .read, .quick, reach: .string, level: level9,
+        Row(.digest, 2, .read, .quick, reach: .string,
             "Returns the XXH3 hash of a value."),
-        Row(.delifeq, 3, .remove, [.quick, .revealsContent], reach: .string, level: level9,
+        Row(.delifeq, 3, .remove, [.quick, .revealsContent], reach: .string,
             "Removes a key if it has the given value."),
-        Row(.deleteIf, 4, .remove, [.quick, .revealsContent], reach: .string, level: level9, nil),
-        Row(.setIf, -7, .write, [.quick, .revealsContent, .namesMoments], reach: .string, level: level9, nil),
-        Row(.getRange, 4, .read, .quick, reach: .string, level: FeatureLevel.longStrings, name: "getrange", nil),
-        Row(.upload, 4, .write, .quick, level: FeatureLevel.longStrings, nil),
+        Row(.deleteIf, 4, .remove, [.quick, .revealsContent], reach: .string, nil),
+        Row(.setIf, -7, .write, [.quick, .revealsContent, .namesMoments], reach: .string, nil),
+        Row(.getRange, 4, .read, .quick, reach: .string, name: "getrange", nil),
+        Row(.upload, 4, .write, .quick, nil),
     ])
 
-    package static let generic = Self(level: FeatureLevel.collections, [
+    package static let generic = Self([
         Row(.sort, -2, .write, [], keys: .sort, reach: .all, event: .sortstore, type: .list,
             "Sorts a list, set or sorted set, and can store the result."),
         Row(.sortRO, -2, .read, [], keys: .sort, reach: .all, name: "sort_ro", "Sorts a list, set or sorted set."),

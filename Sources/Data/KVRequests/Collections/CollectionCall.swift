@@ -18,8 +18,7 @@ package struct CollectionCall {
         count: Int,
         encodedArguments: UnsafeRawBufferPointer,
         seed: UInt64,
-        packedElementsMax: Int,
-        trimsInPlace: Bool = false
+        packedElementsMax: Int
     ) {
         var reader = ByteReader(encodedArguments)
         guard command.keyLayout == .first, !command.storesString, command.accepts(argumentCount: count),
@@ -27,7 +26,7 @@ package struct CollectionCall {
             let key = try? reader.readLengthPrefixed(), key.count <= Limits.keyBytesMax
         else { return nil }
         header = CollectionHeader(command, packedElementsMax: packedElementsMax, seed: seed)
-        flags = trimsInPlace && command.mayTrim ? .trimsInPlace : []
+        flags =  command.mayTrim ? .trimsInPlace : []
         (self.key, slot, self.encodedArguments) = (key, Slot(key: key), encodedArguments)
     }
 

@@ -28,7 +28,10 @@ extension RequestBatch {
             let length = argument(index).count
             size += varintSize(UInt64(length)) + length
         }
-        add(traits.effect == .read ? .collectionRead : .collectionWrite, [], key, Slot(key: key), tag: tag) { bytes in
+        // The options of XADD start with a letter, and its id does not.
+        let mayTrim = command.mayTrim && (command != .xadd || argument(1).first ?? 0 >= UInt8(ascii: "A"))
+        let operation: Operation = traits.effect == .read ? .collectionRead : .collectionWrite
+        add(operation, mayTrim ? .trimsInPlace : [], key, Slot(key: key), tag: tag) { bytes in
             bytes.append(byteCount: size) { fields in
                 var offset = header.store(in: fields, at: 0)
                 for index in 0..<count { offset = fields.store(lengthPrefixed: argument(index), at: offset) }
@@ -37,12 +40,6 @@ extension RequestBatch {
         let last = items.count - 1
         items[last].usesCollections = true
         if consistency != .linearizable { items[last].consistency = consistency }
-        requireForLast(traits.level)
-        // The options of XADD start with a letter, and its id does not.
-        if command.mayTrim, command != .xadd || argument(1).first ?? 0 >= UInt8(ascii: "A") {
-            items[last].mayTrim = true
-            if trimsInPlace { letLastTrimInPlace() }
-        }
         if strings != nil, command.storesString { addStringRules(for: command, count: count, argument) }
     }
 
@@ -89,25 +86,6 @@ extension RequestBatch {
     /// Adds a program whose bytes `encode` appends.
     package mutating func program(key: UnsafeRawBufferPointer, tag: UInt64, _ encode: (inout [UInt8]) -> Void) {
         add(.program, [], key, Slot(key: key), tag: tag, encode)
-        requireForLast(FeatureLevel.applications)
-    }
-
-    /// Returns the batch without the requests that need a feature level above `level`.
-    ///
-    /// Joined requests are removed together. `refuse` is called for each removed request.
-    package func limited(toLevel level: UInt8, refuse: (_ tag: UInt64) -> Void) -> RequestBatch {
-        var rest = RequestBatch()
-        var start = 0
-        while start < items.count {
-            let end = items[(start + 1)...].firstIndex { !$0.joinsPrevious } ?? items.count
-            if items[start..<end].contains(where: { $0.featureLevel > level }) {
-                for item in items[start..<end] { refuse(item.tag) }
-            } else {
-                append(start..<end, to: &rest)
-            }
-            start = end
-        }
-        return rest
     }
 }
 

@@ -7,16 +7,8 @@ package struct ShardLayout: Sendable {
     package var locate: @Sendable (Slot) -> (shard: ShardID, group: GroupID) = { _ in (ShardID(0), GroupID(1)) }
     /// Whether there are several data groups, in which case shards can move between groups.
     package var isDivided = false
-    /// Whether every connected node runs a release that has the leader executor.
-    package var hasLeaderExecutor = true
-    /// Whether every connected node accepts sequences.
-    package var hasSequences = false
     /// Whether every connected node speaks version 2 of the peer protocol, which has `Absence` and the slots of scripts.
     package var speaksVersion2 = true
-    /// Whether requests may span groups.
-    ///
-    /// They may if the cluster has the feature level for transactions, or if every connected node supports that level.
-    package var hasCoordinator = false
     package var plantedBugs: PlantedBugs = []
 
     /// Creates the layout of a cluster with one group and one shard.
@@ -45,6 +37,6 @@ extension ServiceError {
     /// Whether a request was refused because its keys are, or may be, in different groups.
     package var isApart: Bool {
         code == .badRequest
-            && (message.hasSuffix(Self.apartAdvice) || self == RequestBatch.dividedError || self == .listingApart)
+            && (message.hasSuffix(Self.apartAdvice) || self == .listingApart)
     }
 }

@@ -96,8 +96,6 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case wholeForwardedReplyBytes
     /// The replies that may be under way to one node; heartbeats wait behind them.
     case linkReplyBytes
-    /// The keys of a script that runs on its connection's event loop.
-    case loopScriptKeys
     /// The keys of a command, the arguments of a script or the commands of an entry that one step of a loop handles.
     case stepKeys
 
@@ -186,7 +184,6 @@ package enum Limit: UInt8, CaseIterable, Sendable {
         case .forwardedMessageBytes: 1 << 20
         case .wholeForwardedReplyBytes: Limits.valueBytesMax + 512 << 10
         case .linkReplyBytes: 4 << 20
-        case .loopScriptKeys: 1_024
         case .stepKeys: 16_384
         case .answerLeaseMilliseconds: 60_000
         case .answerShareBytes: 64 << 20

@@ -172,9 +172,8 @@ package struct WriteScale {
     ) -> Int {
         let (key, arguments) = (outer.key, request.arguments)
         if request.command == .bitop { return arguments.dropFirst(2).reduce(0) { $0 + weigh(stored($1).copied) } }
-        let end = outer.strings == nil ? request.command.bitmapEnd(count: arguments.count) { arguments[$0] } : 0
         let before = bitmaps.isEmpty ? 0 : bitmaps[Array(key)] ?? 0
-        let weight = weigh(stored(key).rewritten, grownTo: end, counted: before)
+        let weight = weigh(stored(key).rewritten, counted: before)
         if weight > 0 { bitmaps[Array(key)] = before + weight }
         return weight
     }

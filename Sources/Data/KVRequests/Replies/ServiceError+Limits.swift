@@ -8,21 +8,8 @@ extension ServiceError {
     /// Whether a higher `limits.atomic_bytes` or `limits.atomic_read_bytes` would have let the request pass.
     package var needsAllowance: Bool { excess != nil }
 
-    /// Whether a command or a transaction was refused for the size of its changes.
-    package var concernsRewriting: Bool {
-        code == .tooLarge && (message.hasSuffix(Self.changesTooMuch.message) || message.hasPrefix(Self.tooMuchDataText))
-    }
-
     /// How the leader executor's refusal begins, if a request exceeds `limits.atomic_bytes`.
     package static var tooMuchDataText: String { "the request handles more data than limits.atomic_bytes" }
-
-    /// The length that a string would have had, if it was refused as too long for its key's row.
-    package var refusedStringBytes: Int? {
-        guard code == .tooLarge else { return nil }
-        // The text is part of a stored format, so it never changes.
-        let length = Int(message.drop { !$0.isNumber }.prefix(while: \.isNumber)) ?? 0
-        return self == Decision.Failure.valueTooLong(length).error ? length : nil
-    }
 
     /// The message to show.
     ///

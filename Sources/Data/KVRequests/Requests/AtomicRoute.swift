@@ -38,9 +38,9 @@ extension Reply {
 package enum AtomicRoute: Equatable, Sendable {
     /// The requests are in one slot, and run as one transaction without a trial.
     case transaction
-    /// The leader executor tries the requests, and logs the writes unchanged. This needs no feature level.
+    /// The leader executor tries the requests, and logs the writes unchanged. 
     case tried
-    /// The leader executor or the coordinator runs the requests, which needs `FeatureLevel.applications`.
+    /// The leader executor or the coordinator runs the requests.
     case computed
 }
 
@@ -51,9 +51,7 @@ extension RequestBatch {
         guard parts.allSatisfy(\.operation.mayBeInTransaction), !outgrowsTransaction(from: first) else {
             return .computed
         }
-        guard parts.allSatisfy({ $0.slot == slot }) else { return layout().hasLeaderExecutor ? .tried : .computed }
-        if onlyReads(from: first) { return .transaction }
-        let layout = layout()
-        return layout.hasLeaderExecutor && !layout.plantedBugs.contains(.logsWhatMayExceedLimit) ? .tried : .transaction
+        guard parts.allSatisfy({ $0.slot == slot }) else { return .tried }
+        return onlyReads(from: first) || layout().plantedBugs.contains(.logsWhatMayExceedLimit) ? .transaction : .tried
     }
 }

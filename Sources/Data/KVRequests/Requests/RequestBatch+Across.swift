@@ -10,7 +10,6 @@ extension RequestBatch {
     /// - Precondition: the request is a rename, a command on collections or a transaction.
     package mutating func makeLastSpanSlots(flags: RequestFlags = []) {
         wrapLast(.across, flags: flags, tag: nil) { _ in }
-        requireForLast(FeatureLevel.applications)
     }
 
     /// Joins `items[first...]` into one transaction, whatever their slots are.
@@ -25,9 +24,7 @@ extension RequestBatch {
 
     /// Like `joinAcrossSlots`, but each request must stay within one slot.
     ///
-    /// The leader executor logs such requests unchanged, so they need no higher feature level.
-    ///
-    /// - Precondition: `ShardLayout.hasLeaderExecutor`.
+    /// The leader executor logs such requests unchanged.
     package mutating func joinForExecutor(from first: Int, tag: UInt64) {
         join(from: first, in: items[first].slot, flags: [], tag: tag)
         wrapLast(.across, tag: nil) { _ in }
@@ -63,7 +60,6 @@ extension RequestBatch {
     /// If the request pops an element, the shard stores the reply and returns it to any retry.
     package mutating func claimLast(_ stamp: ClaimStamp) {
         wrapLast(.claim, tag: nil, stamp.append(to:))
-        requireForLast(FeatureLevel.applications)
     }
 
     /// Adds a request that returns a claim's stored reply, or stores `reply` if the claim has none.
@@ -74,13 +70,11 @@ extension RequestBatch {
             stamp.append(to: &bytes)
             bytes += encoded
         }
-        requireForLast(FeatureLevel.applications)
     }
 
     /// Adds a request that empties `databases` in the shard that owns `slot`.
     package mutating func clear(_ databases: DatabaseSet, _ slot: Slot, tag: UInt64) {
         add(.clearDatabases, [], .empty, slot, tag: tag) { $0.append(littleEndian: databases.rawValue) }
-        requireForLast(FeatureLevel.applications)
     }
 }
 
@@ -156,47 +150,10 @@ extension Request {
     package static func isTriedFirst(_ bytes: UnsafeRawBufferPointer) -> Bool {
         bytes.count > 1 && RequestFlags(rawValue: bytes[1]).contains(.triedFirst)
     }
-
-    /// The lowest feature level at which every node can decode the request; 0 if all releases can.
-    package var featureLevel: UInt8 {
-        strings != nil
-            ? FeatureLevel.longStrings : max(bodyFeatureLevel, key.hasDatabasePrefix ? FeatureLevel.applications : 0)
-    }
-
-    private var bodyFeatureLevel: UInt8 {
-        func level(_ bytes: UnsafeRawBufferPointer) -> UInt8 { (try? Request(bytes, from: .logged))?.featureLevel ?? 0 }
-        func highestLevel(_ requests: UnsafeRawBufferPointer) -> UInt8 {
-            var (reader, highest) = (ByteReader(requests), UInt8(0))
-            while !reader.isAtEnd, let inner = try? reader.readLengthPrefixed() { highest = max(highest, level(inner)) }
-            return highest
-        }
-        return switch body {
-        case .collection(let collection):
-            collection.trimsInPlace ? FeatureLevel.largeRemovals : collection.command.featureLevel
-        case .expire(_, let rule): rule.featureLevel
-        case .program, .claim, .settle, .clearDatabases: FeatureLevel.applications
-        case .across(let inner): max(FeatureLevel.applications, level(inner))
-        case .coordinated(let inner): max(FeatureLevel.transactions, level(inner))
-        case .round: FeatureLevel.transactions
-        case .etcd: FeatureLevel.etcd
-        case .rename(let destination, _): destination.hasDatabasePrefix ? FeatureLevel.applications : 0
-        case .transaction(let inner): highestLevel(inner)
-        case .inSession(_, let inner), .once(_, _, let inner): level(inner)
-        default: 0
-        }
-    }
 }
 
 extension Operation {
     fileprivate var maySpanSlots: Bool {
         self == .rename || self == .collectionRead || self == .collectionWrite || self == .transaction
     }
-}
-
-extension UnsafeRawBufferPointer {
-    /// Whether the key starts with a database prefix.
-    ///
-    /// This check runs for every request, so it tests the first byte before making a call into another module.
-    @inline(__always)
-    var hasDatabasePrefix: Bool { first == 0xff && Database(of: self) != .first }
 }

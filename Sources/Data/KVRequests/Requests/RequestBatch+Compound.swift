@@ -16,7 +16,7 @@ extension RequestBatch {
             $0.append(varint: offset)
             $0.append(lengthPrefixed: bytes)
         }
-        addStringRules(forValue: bytes, at: Int(clamping: min(offset, 1 << 32)))
+        addStringRules(forValue: bytes)
     }
 
     /// Adds an increment by a fractional amount; an absent key counts as 0.
@@ -39,7 +39,6 @@ extension RequestBatch {
             $0.append(options.rawValue)
             $0.append(lengthPrefixed: destination)
         }
-        if destination.hasDatabasePrefix { requireForLast(FeatureLevel.applications) }
     }
 
     /// Adds a precondition for the transaction that this request is later joined into.
@@ -90,29 +89,11 @@ extension RequestBatch {
 
     mutating func join(from first: Int, in slot: Slot, flags: RequestFlags, tag: UInt64) {
         let isUnloggedTransaction = flags.contains(.allOrNothing) && onlyReads(from: first)
-        let needs = Needs(items[first...])
+        let usesCollections = items[first...].contains(where: \.usesCollections)
         prefixWithLengths(from: first)
         enclose(from: first, in: .transaction, flags, slot, tag: tag) { _ in }
         items[items.count - 1].isWrite = !isUnloggedTransaction
-        pass(needs)
-    }
-
-    /// The properties that a compound request inherits from its inner requests.
-    private struct Needs {
-        var usesCollections = false
-        var featureLevel: UInt8 = 0
-
-        init(_ items: ArraySlice<Item>) {
-            for item in items {
-                usesCollections = usesCollections || item.usesCollections
-                featureLevel = max(featureLevel, item.featureLevel)
-            }
-        }
-    }
-
-    private mutating func pass(_ needs: Needs) {
-        items[items.count - 1].usesCollections = needs.usesCollections
-        requireForLast(needs.featureLevel)
+        items[items.count - 1].usesCollections = usesCollections
     }
 
     /// Encodes the requests as the body of a transaction.
@@ -158,9 +139,8 @@ extension RequestBatch {
             last.operation.mayBeOnce || operation == .across || operation == .claim,
             "\(last.operation) cannot be in a session"
         )
-        let needs = Needs(items.suffix(1))
         enclose(from: items.count - 1, in: operation, flags, last.slot, tag: tag ?? last.tag, header)
-        pass(needs)
+        items[items.count - 1].usesCollections = last.usesCollections
     }
 
     private mutating func add(

@@ -23,7 +23,6 @@ extension RequestBatch {
     package mutating func coordinate(_ request: UnsafeRawBufferPointer, like item: Item, tag: UInt64) {
         add(.coordinated, [], .empty, .ofCoordinator, tag: tag) { $0 += request }
         items[items.count - 1].usesCollections = item.usesCollections
-        requireForLast(FeatureLevel.transactions)
     }
 
     /// Adds a step of a round for the shard that owns `slot`; `fields` appends the encoded `RoundCommand`.

@@ -14,6 +14,5 @@ extension RequestBatch {
             command(&bytes)
         }
         items[items.count - 1].consistency = consistency
-        requireForLast(FeatureLevel.etcd)
     }
 }

@@ -1,4 +1,4 @@
-package import KVBase
+import KVBase
 
 // Requests that must share a log entry have a combined size limit. An entry that is too large for a message could never
 // be committed, and would block all later entries.
@@ -70,24 +70,6 @@ extension RequestBatch {
         )
     }
 
-    /// Removes joined transactions that cannot be atomic because their slots belong to different shards.
-    ///
-    /// Only nodes of earlier releases send an EXEC in that form. The `home` closure maps a slot to its shard. The
-    /// `refuse` closure is called for each removed request.
-    ///
-    /// - Returns: the remaining requests in order; nil if nothing was removed.
-    package func withoutDivided(
-        _ home: (Slot) -> ShardID?,
-        refuse: (_ tag: UInt64) -> Void
-    ) -> RequestBatch? {
-        without(
-            { items.isDividedTransaction($0, home) },
-            take: { chain in
-                for item in items[chain] { refuse(item.tag) }
-            }
-        )
-    }
-
     /// Removes the chains of joined requests that satisfy `isTaken`, and passes them to `take`.
     private func without(_ isTaken: (Range<Int>) -> Bool, take: (Range<Int>) -> Void) -> RequestBatch? {
         guard joins else { return nil }
@@ -111,12 +93,6 @@ extension RequestBatch {
         }
     }
 
-    /// The error for joined transactions that cannot be applied atomically.
-    package static let dividedError = ServiceError(
-        .badRequest,
-        "a transaction cannot span several shards in a cluster with several groups: give its keys the same {tag}"
-    )
-
     /// The error for joined requests whose combined size is over the limit.
     package static func outgrownError(bytes: Int) -> ServiceError {
         ServiceError(
@@ -127,13 +103,6 @@ extension RequestBatch {
 }
 
 extension [RequestBatch.Item] {
-    /// Returns the index ranges of joined transactions that span several shards.
-    ///
-    /// The `home` closure maps a slot to its shard.
-    package func dividedTransactions(_ home: (Slot) -> ShardID?) -> [Range<Int>] {
-        chains { isDividedTransaction($0, home) }
-    }
-
     /// Returns the index range of each chain of two or more joined requests that satisfies `isWanted`.
     package func chains(where isWanted: (Range<Int>) -> Bool) -> [Range<Int>] {
         var found: [Range<Int>] = []
@@ -145,11 +114,5 @@ extension [RequestBatch.Item] {
             start = end
         }
         return found
-    }
-
-    fileprivate func isDividedTransaction(_ chain: Range<Int>, _ home: (Slot) -> ShardID?) -> Bool {
-        let first = self[chain.lowerBound]
-        return self[chain].allSatisfy { $0.operation == .transaction }
-            && self[chain].contains { home($0.slot) != home(first.slot) }
     }
 }

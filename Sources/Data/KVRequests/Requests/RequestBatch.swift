@@ -40,16 +40,12 @@ package struct RequestBatch: Sendable {
         package var isForwarded = false
         /// Whether the request contains a command on collections.
         package var usesCollections = false
-        /// The lowest feature level at which every node can decode the request; 0 if all releases can.
-        package var featureLevel: UInt8 = 0
         /// Whether this read has already waited for the leader to log the current time.
         ///
         /// This is never set for a `get` or `head` request.
         package var hasWaitedForTime = false
         /// Whether this node has already counted the read in its load and metrics, when it requested a view for it.
         package var isCounted = false
-        /// Whether the request is a command that may trim a list or a stream.
-        package var mayTrim = false
 
         /// The request within the bytes of its batch.
         @inline(__always)
@@ -69,13 +65,8 @@ package struct RequestBatch: Sendable {
     /// Whether `joinsPrevious` is set on any item in the batch.
     package internal(set) var joins = false
 
-    /// An upper bound on the feature level that any item needs.
-    package internal(set) var featureLevel: UInt8 = 0
-
     /// The value of `Item.redirects` for new items.
     package var redirects = false
-    /// Whether new commands that may trim get `RequestFlags.trimsInPlace`.
-    package var trimsInPlace = false
     /// Decides which new writes may store strings in pages; if it is nil, none may.
     package var strings: StringPolicy? {
         didSet {
@@ -97,19 +88,18 @@ package struct RequestBatch: Sendable {
         bytes.removeAll(keepingCapacity: bytes.capacity <= capacityBytesMax)
         items.removeAll(keepingCapacity: items.capacity <= capacityBytesMax / 64)
         joins = false
-        featureLevel = 0
     }
 
     /// Adds a request that reads a key's value, version and expiry.
     ///
-    /// With `inParts`, the reply for a long string may have the outcome `opened`. That needs an active `strings` policy.
+    /// With `inParts`, the reply for a long string may have the outcome `opened`. That needs a `strings` policy.
     package mutating func get(
         _ key: UnsafeRawBufferPointer,
         tag: UInt64,
         consistency: Consistency = .linearizable,
         inParts: Bool = false
     ) {
-        begin(.get, inParts && strings?.isActive == true ? .inParts : [], key, tag, consistency)
+        begin(.get, inParts && strings != nil ? .inParts : [], key, tag, consistency)
         end()
     }
 
@@ -139,7 +129,7 @@ package struct RequestBatch: Sendable {
         append(expiry)
         bytes.append(lengthPrefixed: value)
         end()
-        if value.count > plainPutBytesMax { addStringRules(forValue: value, at: 0) }
+        if value.count > plainPutBytesMax { addStringRules(forValue: value) }
     }
 
     package mutating func delete(
@@ -168,7 +158,6 @@ package struct RequestBatch: Sendable {
         append(expiry)
         bytes.append(rule.rawValue)
         end()
-        requireForLast(rule.featureLevel)
     }
 
     /// Adds an increment; an absent key counts as 0.
@@ -183,7 +172,7 @@ package struct RequestBatch: Sendable {
         begin(.append, [], key, tag, .linearizable)
         bytes.append(lengthPrefixed: suffix)
         end()
-        addStringRules(forValue: suffix, at: 0)
+        addStringRules(forValue: suffix)
     }
 
     /// Copies a request from another batch, with a new tag.
@@ -194,7 +183,6 @@ package struct RequestBatch: Sendable {
         copy.tag = tag
         copy.joinsPrevious = joinsPrevious
         if joinsPrevious { joins = true }
-        featureLevel = max(featureLevel, item.featureLevel)
         if request.count >= SharedBytes.countMin, bytes.isEmpty {
             bytes = SharedBytes.keep(request)
         } else {
@@ -214,7 +202,6 @@ package struct RequestBatch: Sendable {
             }
         }
         joins = joins || other.joins
-        featureLevel = max(featureLevel, other.featureLevel)
     }
 
     /// Lends the items and the bytes, so that a loop over them counts no references.
@@ -246,7 +233,6 @@ package struct RequestBatch: Sendable {
         bytes.append(contentsOf: request)
         items.append(item)
         items[items.count - 1].usesCollections = decoded.usesCollections
-        requireForLast(decoded.featureLevel)
         if joinsPrevious { joins = true }
     }
 
@@ -276,14 +262,6 @@ package struct RequestBatch: Sendable {
         )
         bytes.append(byteCount: RequestHeader.byteCount) { RequestHeader.store(operation, flags, slot, in: $0) }
         bytes.append(lengthPrefixed: key)
-        if key.hasDatabasePrefix { requireForLast(FeatureLevel.applications) }
-    }
-
-    /// Notes that the last request needs at least this feature level.
-    package mutating func requireForLast(_ level: UInt8) {
-        guard level > items[items.count - 1].featureLevel else { return }
-        items[items.count - 1].featureLevel = level
-        featureLevel = max(featureLevel, level)
     }
 
     /// Ends the last request with the rules for strings.
@@ -291,13 +269,6 @@ package struct RequestBatch: Sendable {
         bytes[Int(items[items.count - 1].offset) + 1] |= flags.rawValue
         rules.append(to: &bytes)
         end()
-        requireForLast(FeatureLevel.longStrings)
-    }
-
-    /// Gives the last request `RequestFlags.trimsInPlace`.
-    package mutating func letLastTrimInPlace() {
-        bytes[Int(items[items.count - 1].offset) + 1] |= RequestFlags.trimsInPlace.rawValue
-        requireForLast(FeatureLevel.largeRemovals)
     }
 
     /// Allocates the memory of a very large batch, which would otherwise be copied several times while it grows.
@@ -311,7 +282,6 @@ package struct RequestBatch: Sendable {
         swap(&bytes, &other.bytes)
         swap(&items, &other.items)
         swap(&joins, &other.joins)
-        swap(&featureLevel, &other.featureLevel)
     }
 
     package mutating func markAsCounted() {

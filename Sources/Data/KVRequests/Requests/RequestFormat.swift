@@ -181,11 +181,11 @@ package struct RequestFlags: OptionSet, Sendable {
     package static let allOrNothing = RequestFlags(rawValue: 4)
     /// The leader tries this `inSession` request in its executor before it logs the request.
     ///
-    /// The flag shares its bit with `blind`, so older releases accept it. It has no effect in the log.
+    /// The flag has no effect in the log.
     package static let triedFirst = RequestFlags(rawValue: 2)
     /// The coordinator may decline this `sequence`, because its jobs have a better path than to come back one by one.
     package static let optional = RequestFlags(rawValue: 2)
-    /// In this `across` request, only the first call of each script has the source; the leader must support level 14.
+    /// In this `across` request, only the first call of each script has the source.
     package static let sharesSources = RequestFlags(rawValue: 2)
     /// If the key of this `head` is absent, the reply's version is an `Absence`; older releases ignore the flag.
     package static let watches = RequestFlags(rawValue: 2)
@@ -195,7 +195,7 @@ package struct RequestFlags: OptionSet, Sendable {
     package static let uploaded = RequestFlags(rawValue: 16)
     /// The reply to a get may have the outcome `opened`.
     package static let inParts = RequestFlags(rawValue: 32)
-    /// This `collectionWrite` may drop a range of elements in place, instead of copying the others; needs level 14.
+    /// This `collectionWrite` may drop a range of elements in place, instead of copying the others.
     package static let trimsInPlace = RequestFlags(rawValue: 64)
     /// The bits that do not change a request's layout.
     static var plain: RequestFlags { RequestFlags(rawValue: 103) }
@@ -247,9 +247,6 @@ package enum ExpireRule: UInt8, Sendable {
     case ifEarlier = 4
     /// Changes the expiry only if the key already has one and the new expiry is earlier.
     case ifSomeAndEarlier = 5
-
-    /// The lowest feature level at which every node knows the rule; 0 if all releases do.
-    var featureLevel: UInt8 { self == .ifSomeAndEarlier ? FeatureLevel.applications : 0 }
 }
 
 /// A step in moving a shard between groups, decided by the controller (group 0).

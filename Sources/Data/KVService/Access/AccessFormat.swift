@@ -153,12 +153,11 @@ extension AccessCommand {
 extension AccessState {
     /// The encoded state; equal states always produce the same bytes.
     package var encoded: [UInt8] {
+        // Replicas compare their rows, so the version depends on the state alone.
         let version =
-            switch featureLevel {
-            case FeatureLevel.operations: AccessFormat.stateVersionWithBackups
-            case FeatureLevel.installations: AccessFormat.stateVersionWithRules
-            default: AccessFormat.stateVersion
-            }
+            users.values.contains(where: \.mayBackUp)
+            ? AccessFormat.stateVersionWithBackups
+            : hasRules ? AccessFormat.stateVersionWithRules : AccessFormat.stateVersion
         var bytes = [UInt8](fields: version, isEnabled, revision, users.count)
         for (name, user) in users.ordered(by: { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }) {
             bytes.append(fields: name, user.isAdministrator, user.passwordHash, user.credentialVersion, user.grants)

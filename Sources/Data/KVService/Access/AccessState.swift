@@ -53,12 +53,6 @@ package struct AccessState: Sendable, Equatable {
     /// Whether any user has ACL rules.
     package var hasRules: Bool { users.values.contains { $0.rules != nil } }
 
-    /// The feature level that nodes need to decode the state; 0 if any level will do.
-    package var featureLevel: UInt8 {
-        if users.values.contains(where: \.mayBackUp) { return FeatureLevel.operations }
-        return hasRules ? FeatureLevel.installations : 0
-    }
-
     /// Whether clients must authenticate; a node's configuration can also require that.
     package var requiresLogin: Bool { isEnabled || isDefaultClosed }
 
@@ -259,15 +253,13 @@ package enum AccessCommand: Sendable, Equatable {
     /// Atomically removes the named users, and ignores names that do not exist.
     case removeUsers([String])
 
-    /// The feature that nodes need to decode and accept the command; nil if all nodes do.
-    package var requiredFeature: (level: UInt8, name: String)? {
-        if createdNames.contains(where: { $0.contains(":") }) {
-            return (FeatureLevel.colonsInUserNames, "user names with a colon")
-        }
+    /// The feature level below which the logged command is refused.
+    package var requiredLevel: UInt32 {
+        if createdNames.contains(where: { $0.contains(":") }) { return FeatureLevel.colonsInUserNames }
         return switch self {
-        case .setUsers, .removeUsers: (FeatureLevel.installations, "ACL rules")
-        case .allowBackups: (FeatureLevel.operations, "the right to back up")
-        default: nil
+        case .setUsers, .removeUsers: FeatureLevel.installations
+        case .allowBackups: FeatureLevel.operations
+        default: 0
         }
     }
 

@@ -15,15 +15,6 @@ package struct SavedClusterState: Sendable, Equatable {
 
     package init() {}
 
-    /// The feature level that a cluster needs to hold this state; 0 if any level will do.
-    package var featureLevel: UInt8 {
-        max(
-            access.featureLevel,
-            eviction.isEmpty ? 0 : FeatureLevel.installations,
-            settings.isEmpty ? 0 : FeatureLevel.operations
-        )
-    }
-
     /// The state with its checksum; equal states have equal bytes on every node.
     package var encoded: [UInt8] {
         var bytes = [Self.version]

@@ -19,7 +19,6 @@ package final class MessageHub: Sendable {
     package let limits: MessageLimits
     private let router: Mutex<MessageRouter>
     private let wanted = Atomic<UInt16>(0)
-    private let olderPeerExists = Atomic(false)
     private let lacksContact = Atomic(false)
     /// The observers to notify when the node loses contact with its cluster.
     package let cutOffObservers = Observers()
@@ -103,15 +102,6 @@ package final class MessageHub: Sendable {
         try change { router in
             Result { () throws(DecodingError) in try MessageRecord.read(bytes) { router.receive($0, from: peer) } }
         }.get()
-    }
-
-    /// Whether a connected peer runs a release without pub/sub.
-    ///
-    /// Such a peer does not report key changes in the groups that it leads.
-    package var hasOlderPeer: Bool { olderPeerExists.load(ordering: .acquiring) }
-
-    package func noteOlderPeers(exist: Bool) {
-        if olderPeerExists.exchange(exist, ordering: .acquiringAndReleasing) != exist { invalidateAll() }
     }
 
     /// Whether the node has lost contact with its cluster, so that subscribers would miss messages without noticing.

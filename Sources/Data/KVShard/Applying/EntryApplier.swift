@@ -56,10 +56,6 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
     package private(set) var hasChangedEtcd = false
     /// Whether any shard holds an etcd keyspace, or has held one since this applier was created.
     package private(set) var mayHoldEtcd: Bool
-    /// Whether any request in the last entry failed because it exceeded a size limit that an allowance can raise.
-    package private(set) var hasRefusedForSize = false
-    /// The length of a string that the last entry refused, because it fits only into pages; 0 if there is none.
-    package private(set) var refusedStringBytes = 0
 
     /// The state machines, indexed by shard number; nil for shards that the group does not have.
     private var machines: [ShardStateMachine<Store>?]
@@ -136,7 +132,7 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             guard missing.isEmpty else { return .blocked(missing) }
             writtenCount = 0
             (expiredCount, evictedCount, hasChangedLocks, hasChangedEtcd) = (0, 0, false, false)
-            (workBytes, hasRefusedForSize, refusedStringBytes) = (0, false, 0)
+            workBytes = 0
             if !largeCommits.isEmpty { largeCommits = [:] }
             if !openings.isEmpty { openings = [:] }
             var (bytesLeft, large) = (homeWorkBytesMax, [MissingRows<Store>]())
@@ -179,21 +175,12 @@ package final class EntryApplier<Store: RowStore>: @unchecked Sendable {
             evictedCount &+= machine.entry.evictedCount
             if machine.entry.lock != nil { hasChangedLocks = true }
             if machine.commitEtcd() { (hasChangedEtcd, mayHoldEtcd) = (true, true) }
-            if !machine.entry.faults.isEmpty { noteRefusals(machine.entry.faults) }
             if !wantsReplies { machine.entry.dropLargeArena() }
             writtenCount += 1
         }
         writtenCount = -1
         advanceTime(to: entry.time)
         return .applied
-    }
-
-    @inline(never)
-    private func noteRefusals(_ faults: [ServiceError]) {
-        for fault in faults where fault.code == .tooLarge {
-            if fault.needsAllowance { hasRefusedForSize = true }
-            if let length = fault.refusedStringBytes { refusedStringBytes = length }
-        }
     }
 
     @inline(never)

@@ -23,7 +23,7 @@ struct KeyspaceBrowser {
         _ keyspaces: EtcdKeyspaces,
         _ call: HTTPCall
     ) throws(ServiceError) {
-        (keyspace, scope) = (keyspaces.usedService?.etcdKeyspace(access.keyspace), access.scope)
+        (keyspace, scope) = (keyspaces.etcd?.etcdKeyspace(access.keyspace), access.scope)
         switch call.session?.standing {
         case .free: principal = nil
         case .limited(let user): principal = try access.rights(of: user).running([command])

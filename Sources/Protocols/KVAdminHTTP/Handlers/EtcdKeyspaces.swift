@@ -9,7 +9,7 @@ struct EtcdKeyspaces {
     private static let importBodyTimeout = Duration.seconds(60)
 
     private let service: any KeyValueService
-    private let etcd: (any EtcdService)?
+    let etcd: (any EtcdService)?
 
     init(_ service: any KeyValueService) { (self.service, etcd) = (service, service as? any EtcdService) }
 
@@ -20,17 +20,12 @@ struct EtcdKeyspaces {
         ]
     }
 
-    /// The etcd service; nil if the cluster has never used a keyspace, because some nodes may then be too old to ask.
-    ///
-    /// Feature level 0 does not count as too low, because a restored cluster reports it until group 0 is initialized.
-    var usedService: (any EtcdService)? { (1..<FeatureLevel.etcd).contains(service.featureLevel) ? nil : etcd }
-
     func used(only wanted: Int? = nil) async throws(ServiceError) -> [EtcdKeyspaceStatus] {
-        guard let usedService else { return [] }
+        guard let etcd else { return [] }
         var used: [EtcdKeyspaceStatus] = []
         for number in wanted.map({ $0..<$0 + 1 }) ?? 0..<ShardRanges.countMax {
             do {
-                let status = try await EtcdFailure.unwrap(usedService.etcdKeyspace(number).status)
+                let status = try await EtcdFailure.unwrap(etcd.etcdKeyspace(number).status)
                 if !status.state.isUnused { used.append(.init(number, status)) }
             } catch {
                 guard error.code == .notFound, wanted == nil else { throw error }

@@ -18,8 +18,6 @@ final class LoginTokens: Sendable {
     }
 
     private static let recordName = "etcd-token-key"
-    /// Nodes below this feature level refuse a token whose signature covers a password.
-    private static let levelOfPasswords: UInt8 = 13
 
     let lifetimes: TokenLifetimes
     /// The time in seconds since 1970.
@@ -39,17 +37,6 @@ final class LoginTokens: Sendable {
         for user: Principal,
         with password: LoginPassword,
         completion: @escaping @Sendable (Result<String, EtcdError>) -> Void
-    ) {
-        guard let cluster else { return issue(for: user, boundTo: password, completion) }
-        cluster.checkSupport(of: Self.levelOfPasswords) { [self] isSupported in
-            issue(for: user, boundTo: isSupported ? password : nil, completion)
-        }
-    }
-
-    private func issue(
-        for user: Principal,
-        boundTo password: LoginPassword?,
-        _ completion: @escaping @Sendable (Result<String, EtcdError>) -> Void
     ) {
         if let token = token(for: user, password) { return completion(.success(token)) }
         cluster?.change(record: Self.recordName) {
@@ -84,7 +71,7 @@ final class LoginTokens: Sendable {
     }
 
     /// Returns nil if the cluster has no signing key yet.
-    private func token(for user: Principal, _ password: LoginPassword?) -> String? {
+    private func token(for user: Principal, _ password: LoginPassword) -> String? {
         let key = key.withLock { $0 }
         guard !key.isEmpty else { return nil }
         let end = now() + TokenLifetimes.idleSeconds

@@ -53,10 +53,7 @@ struct PipelineInput {
     /// Submits requests; the caller must have checked that the sink has room for them.
     mutating func submit(_ calls: ArraySlice<Kv_V1_PipelineRequest.Call>) {
         let now = NIODeadline.now()
-        // The feature level never falls, so an active policy stays valid.
-        if batch.strings?.isActive != true {
-            batch.strings = StringPolicy(reader.limits.strings, featureLevel: session.featureLevel)
-        }
+        if batch.strings == nil { batch.strings = StringPolicy(reader.limits.strings) }
         var noted: [(item: RequestBatch.Item, PipelineSink.InFlight)] = []
         noted.reserveCapacity(calls.count)
         for call in calls {

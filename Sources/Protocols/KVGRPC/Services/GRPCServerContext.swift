@@ -47,7 +47,7 @@ final class GRPCServerContext: Sendable {
     /// An empty batch whose writes may store long strings.
     func makeBatch() -> RequestBatch {
         var batch = RequestBatch()
-        batch.strings = StringPolicy(reader.limits.strings, featureLevel: service.featureLevel)
+        batch.strings = StringPolicy(reader.limits.strings)
         return batch
     }
 

@@ -204,10 +204,7 @@ final class PlainRequestHandler: ChannelDuplexHandler, ReplySink, @unchecked Sen
         isServing = true
         startedAt = .now()
         idleConnection.requestCame()
-        // The feature level never falls, so an active policy stays valid.
-        if batch.strings?.isActive != true {
-            batch.strings = StringPolicy(limits.strings, featureLevel: server.service.featureLevel)
-        }
+        if batch.strings == nil { batch.strings = StringPolicy(limits.strings) }
         request.key.withUnsafeBytes { key in
             switch request.operation {
             case .get: batch.get(key, tag: 0, inParts: true)

@@ -2,16 +2,13 @@ import KVBase
 import KVRequests
 
 extension ShardLayout {
-    /// Whether the cluster has several groups, and can run requests that span them.
-    var coordinates: Bool { isDivided && hasCoordinator }
-
     /// Whether a request that uses these slots should go straight to the coordinator.
     ///
     /// An outdated answer only costs time: the coordinator runs any request, and leaders forward the requests that they
     /// cannot run.
     @inline(__always)
     func needsCoordinator(for slots: @autoclosure () -> some Sequence<Slot>) -> Bool {
-        guard coordinates else { return false }
+        guard isDivided else { return false }
         var first: GroupID?
         return slots().contains { slot in
             let group = locate(slot).group

@@ -96,7 +96,6 @@ struct CollectionCommands: CommandHandlers {
     private func mayEmptyDamagedSet(_ arguments: Arguments) -> Bool {
         arguments.count == 3 && !session.destination.isCapturing
             && ((try? arguments.integer(2)) ?? 0) >= CollectionLimits.packedElementsMax
-            && service.featureLevel >= FeatureLevel.largeWrites
     }
 
     /// The logged command would take a number past kv's limits for bad input, which stops no later write.

@@ -134,12 +134,6 @@ struct BlockingCommands: CommandHandlers {
         let milliseconds = try timeout(arguments, arguments.count - 1)
         let (keys, spans) = try session.blocking.blockingKeys(arguments, 1...2)
         guard mayWait else { return runWithoutWaiting(.lmove, keys + ends, spans: spans, Blocking.writeAsResult) }
-        // If both keys must be in one group, check now; the leader would check only once the source has an element.
-        if spans, var group = TransactionGroup(service.shardLayout, watching: WatchedKeys()) {
-            for key in keys {
-                if let refusal = key.withUnsafeBytes({ group.admit($0) }) { throw RESPError(refusal) }
-            }
-        }
         var batch = RequestBatch()
         session.blocking.addRequest(.llen, [keys[0]], to: &batch)
         session.blocking.addRequest(.lmove, keys + ends, to: &batch, spans: spans)

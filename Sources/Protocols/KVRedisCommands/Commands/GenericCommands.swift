@@ -356,16 +356,12 @@ struct GenericCommands: CommandHandlers {
     fileprivate func object(_ arguments: Arguments) throws(RESPError) {
         if isHelp(arguments) { return }
         let key = try key(arguments, 2)
-        if arguments.matches(1, "ENCODING"), shared.service.hasCollections {
+        if arguments.matches(1, "ENCODING") {
             batch.collection(.encoding, count: 1, tag: expect(.result, .read), consistency: consistency) { _ in key }
-        } else if arguments.matches(1, "ENCODING") {
-            batch.get(key, tag: expect(.encoding, .read), consistency: consistency)
-        } else if arguments.matches(1, "REFCOUNT"), session.pipeline.hasLongStrings {
+        } else if arguments.matches(1, "REFCOUNT") {
             // Five bytes tell a shared integer from any other string.
             let words = [Array(key), Array("0".utf8), Array("4".utf8)]
             batch.collection(.getRange, words, tag: expect(.references, .read), consistency: consistency)
-        } else if arguments.matches(1, "REFCOUNT") {
-            batch.get(key, tag: expect(.references, .read), consistency: consistency)
         } else {
             // IDLETIME and FREQ.
             throw .own("ERR kv does not report the idle time or the frequency of a key")

@@ -261,12 +261,7 @@ struct ServerCommands: CommandHandlers {
             }
         }
         let key = try key(arguments, 2)
-        if shared.service.hasCollections {
-            return batch.collection(.size, count: 1, tag: expect(.result, .read), consistency: consistency) { _ in key }
-        }
-        let detail = Aggregate(parts: 1, keepsValues: false)
-        detail.range = (Int64(key.count), 0)
-        batch.head(key, tag: expect(.memory, .read, detail), consistency: consistency)
+        batch.collection(.size, count: 1, tag: expect(.result, .read), consistency: consistency) { _ in key }
     }
 
     /// SLOWLOG GET [n] | LEN | RESET.

@@ -308,16 +308,8 @@ struct StringCommands: CommandHandlers {
     }
 
     fileprivate func getRange(_ arguments: Arguments) throws(RESPError) {
-        let key = try key(arguments, 1)
-        let range = (try arguments.integer(2), try arguments.integer(3))
-        if session.pipeline.hasLongStrings {
-            let tag = expect(.result, .read)
-            return batch.collection(.getRange, count: 3, tag: tag, consistency: consistency) { arguments[$0 + 1] }
-        }
-        // Older nodes lack that command, so the whole value is read and then cut here.
-        let detail = Aggregate(parts: 1, keepsValues: false)
-        detail.range = range
-        batch.get(key, tag: expect(.range, .read, detail), consistency: consistency)
+        _ = (try key(arguments, 1), try arguments.integer(2), try arguments.integer(3))
+        batch.collection(.getRange, count: 3, tag: expect(.result, .read), consistency: consistency) { arguments[$0 + 1] }
     }
 
     fileprivate func setRange(_ arguments: Arguments) throws(RESPError) {

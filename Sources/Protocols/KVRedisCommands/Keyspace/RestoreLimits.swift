@@ -16,10 +16,8 @@ struct RestoreLimits {
     }
 
     /// A lone RESTORE stores a larger collection in parts.
-    ///
-    /// Parts raise the feature level, so during an upgrade they are used only if one write is not enough.
     func wholeCollectionBytesMax(_ policy: StringPolicy) -> Int {
-        policy.isActive ? min(policy.rules.pageSize.wholeTransferBytesMax, bufferedBytesMax) : bufferedBytesMax
+        min(policy.rules.pageSize.wholeTransferBytesMax, bufferedBytesMax)
     }
 
     /// Why a string of this length is refused; the shard counts the stored pages itself.
@@ -62,6 +60,6 @@ extension StringPolicy {
     /// Whether the string of a payload is uploaded: it is long, or so well compressed that it may be mostly zeros.
     func prefersUpload(of payload: StringPayloadReader, byteCount: Int) -> Bool {
         payload.length > 0 && prefersUpload(ofLength: max(payload.length, byteCount))
-            || isActive && payload.length > 8 * max(rules.pageSize.bytes, byteCount)
+            ||  payload.length > 8 * max(rules.pageSize.bytes, byteCount)
     }
 }

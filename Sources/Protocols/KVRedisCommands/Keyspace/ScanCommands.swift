@@ -53,7 +53,7 @@ struct ScanCommands: CommandHandlers {
                 consistency: consistency,
                 slots: position.slots
             )
-            let gaps = position.gaps ?? (service.shardLayout.hasSequences ? ScanGaps() : nil)
+            let gaps = position.gaps ?? ScanGaps()
             ScanPageRun(session: session, request: request, database: database, sequence: sequence).read(gaps) {
                 rows,
                 next in

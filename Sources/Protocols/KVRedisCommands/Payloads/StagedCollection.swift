@@ -93,7 +93,6 @@ struct StagedCollection {
         _ = batch.joinAsTransaction(from: 0, flags: .allOrNothing, tag: 0)
         if batch.outgrowsTransaction(from: 0) {
             batch.makeLastSpanSlots()
-            batch.requireForLast(FeatureLevel.largeWrites)
         }
         return batch
     }

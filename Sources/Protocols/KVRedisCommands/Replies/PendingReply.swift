@@ -40,16 +40,10 @@ enum ReplyShape: UInt8 {
     case renamed
     /// 1 or 0, or an error if the source is absent (RENAMENX).
     case renamedIfAbsent
-    /// The slice of the value that `Aggregate.range` selects (GETRANGE).
-    case range
-    /// The encoding that Redis would use, or null if the key is absent (OBJECT ENCODING).
-    case encoding
     /// The reference count that Redis would report, or null if the key is absent (OBJECT REFCOUNT).
     case references
     /// The error in `Aggregate.errorLine` if the key exists, and null otherwise; used by GETEX with an invalid expiry.
     case errorWherePresent
-    /// The key's approximate size in bytes, or null if it is absent (MEMORY USAGE).
-    case memory
     /// The replies of the commands in `Aggregate.capture`: an array (EXEC), or a single reply (KV.SESSION).
     case transaction
     /// The command's handler writes the reply itself.
@@ -60,7 +54,7 @@ enum ReplyShape: UInt8 {
 
     /// Whether a command with this reply shape makes a single request, so that its `Aggregate` only carries parameters.
     var isWhole: Bool {
-        self == .range || self == .memory || self == .transaction || self == .errorWherePresent || self == .converted
+         self == .transaction || self == .errorWherePresent || self == .converted
     }
 }
 
@@ -84,10 +78,6 @@ final class Aggregate {
     var partEnd = 0
     /// MGET: how many values have already been written.
     var sentCount = 0
-    /// The offsets of a GETRANGE command; negative offsets count from the end of the value.
-    ///
-    /// MEMORY USAGE reuses the `start` field to store the key's length.
-    var range: (start: Int64, end: Int64) = (0, -1)
     /// The versions of the keys that a WATCH command has read.
     var versions: [UInt64] = []
     /// The captured commands of an EXEC or KV.SESSION.

@@ -54,15 +54,9 @@ extension ByteBuffer {
             } else {
                 writeNumber(reply.outcome == .conditionFailed ? 0 : 1)
             }
-        case .encoding:
-            if let value = reply.value {
-                writeBulk(StoredValue.encodingName(ofString: value))
-            } else {
-                writeNull(isRESP3: isRESP3)
-            }
         case .references:
             if let value = reply.value { writeNumber(references(value)) } else { writeNull(isRESP3: isRESP3) }
-        case .sum, .values, .allOK, .watched, .range, .memory, .transaction, .errorWherePresent, .result,
+        case .sum, .values, .allOK, .watched,  .transaction, .errorWherePresent, .result,
             .converted, .custom:
             writeError("ERR internal: a reply of the wrong kind")
         }
@@ -95,19 +89,10 @@ extension ByteBuffer {
         if let capture = detail.capture { return write(reply, capture, isRESP3: isRESP3, now: now) }
         if reply.outcome == .failed { return writeError(reply.errorLine) }
         if let convert = detail.convert { return convert(OwnedReply(copying: reply), &self, isRESP3) }
-        if shape == .errorWherePresent {
-            guard reply.type == .string else { return writeError(ServiceError.wrongType.respLine) }
-            guard reply.outcome != .absent else { return writeNull(isRESP3: isRESP3) }
-            return writeError(detail.errorLine ?? RESPError.syntax.text)
-        }
-        if shape == .memory {
-            guard reply.outcome != .absent else { return writeNull(isRESP3: isRESP3) }
-            // Estimates the size as value + key + index entry. The addition wraps, because a KV.SESSION retry can
-            // replay another command's reply, which may hold any number.
-            return writeNumber(reply.integer &+ detail.range.start &+ 64)
-        }
-        let value = reply.value ?? UnsafeRawBufferPointer(start: nil, count: 0)
-        writeBulk(detail.slice(of: value))
+        assert(shape == .errorWherePresent)
+        guard reply.type == .string else { return writeError(ServiceError.wrongType.respLine) }
+        guard reply.outcome != .absent else { return writeNull(isRESP3: isRESP3) }
+        writeError(detail.errorLine ?? RESPError.syntax.text)
     }
 
     /// Writes the reply to a command that was executed as several requests.
@@ -166,11 +151,6 @@ extension Aggregate {
     /// Whether some parts of the transaction have applied their writes while other parts are known to have failed.
     fileprivate var isPartlyApplied: Bool {
         writes > 0 && capture?.changesNothing != true && errorLine?.hasPrefix("UNKNOWN") == false
-    }
-
-    /// The bytes of `value` in `range`, by the rules of GETRANGE.
-    func slice(of value: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
-        UnsafeRawBufferPointer(rebasing: value[byteRange(from: range.start, through: range.end, length: value.count)])
     }
 
     /// Records the reply to one part; the first failure becomes the command's error.

@@ -276,7 +276,6 @@ struct ReplyQueue: SessionPart {
             session.pipeline.countAnswered(.read)
             return true
         }
-        if let error, session.trimRetry.repeats(tag, after: error) { return true }
         let hadNoEffect = error?.code == .unknownOutcome && state.pending.changesNothing(sequence)
         if let reworded = moved(error) ?? (hadNoEffect ? error?.withoutEffect : nil) {
             receive(tag, .failed(reworded))

@@ -12,12 +12,8 @@ final class CachedScript: Sendable {
     let digest: String
     let code: Script
     let flags: ScriptFlags
-    /// Whether this script has ever been moved to the leader because of the keys that it uses.
-    ///
-    /// If so, later runs go directly to the leader.
-    let needsLeader = Atomic(false)
-    /// Whether this script has ever been moved to the leader because it wrote, or did too much work.
-    let prefersLeader = Atomic(false)
+    /// Whether this node has sent the script to a leader; the first call has the source, which the leader probably lacks.
+    let wasSent = Atomic(false)
     /// The expected size of the script's next answer, estimated from recent answers.
     let answerBytes = Atomic(0)
 
@@ -170,35 +166,5 @@ extension [UInt8] {
     /// Like `elementsEqual`, but without an early exit, so that the compiler compares many bytes at a time.
     fileprivate func equals(_ other: UnsafeRawBufferPointer) -> Bool {
         count == other.count && withUnsafeBytes { own in own.indices.reduce(0) { $0 | (own[$1] ^ other[$1]) } == 0 }
-    }
-}
-
-/// Allows only one script per slot to run at a time, because concurrent scripts would conflict and need retries.
-final class ScriptGate: Sendable {
-    private let waiting = Mutex<[Slot: [@Sendable () -> Void]]>([:])
-
-    /// Calls `action` once the slot is free, which may be immediately.
-    func enter(_ slot: Slot, _ action: @escaping @Sendable () -> Void) {
-        let isFree = waiting.withLock { waiting in
-            guard waiting[slot] != nil else {
-                waiting[slot] = []
-                return true
-            }
-            waiting[slot]?.append(action)
-            return false
-        }
-        if isFree { action() }
-    }
-
-    /// Passes the slot to the next waiting script.
-    func leave(_ slot: Slot) {
-        let next = waiting.withLock { waiting -> (@Sendable () -> Void)? in
-            guard let queue = waiting[slot], !queue.isEmpty else {
-                waiting[slot] = nil
-                return nil
-            }
-            return waiting[slot]?.removeFirst()
-        }
-        next?()
     }
 }

@@ -43,7 +43,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     /// Collects the side effects that only operators see; if this is nil, they happen immediately.
     var traces: ScriptTraces?
     private(set) var isOutOfTime = false
-    private let watched: WatchedScript?
+    /// Tells whether the script must end without effect; nil if nothing can ask for that.
+    var isKilled: (@Sendable () -> Bool)?
     private let order: ScriptOrder
     /// A session that is used only to translate commands into requests, and replies into RESP; it sends nothing.
     private let session: RedisSession
@@ -71,20 +72,13 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         _modify { yield &buffers.output }
     }
 
-    init(
-        _ order: ScriptOrder,
-        _ session: RedisSession,
-        _ buffers: ScriptBuffers,
-        _ keys: Keys,
-        _ limits: ScriptLimits,
-        watched: WatchedScript? = nil
-    ) {
-        (self.buffers, self.watched) = (buffers, watched)
+    init(_ order: ScriptOrder, _ session: RedisSession, _ buffers: ScriptBuffers, _ keys: Keys, _ limits: ScriptLimits) {
+        self.buffers = buffers
         (self.order, self.session, self.keys, self.limits) = (order, session, keys, limits)
         (reads, refusesGrowth) = (order.trackingMark == nil ? nil : ScriptReads(), order.isOverDataLimit)
     }
 
-    var isCancelled: Bool { watched?.isCancelled ?? false }
+    var isCancelled: Bool { isKilled?() == true }
 
     /// Runs the script; the same seed gives the same random numbers.
     func run(_ engine: ScriptEngine, seed: UInt64) -> ScriptOutcome {
@@ -99,6 +93,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             if output.capacity > RedisSession.keptBytesMax { output = ByteBuffer() }
         }
         buffers.tally.removeAll()
+        // A short script would end before Lua asks.
+        if isCancelled { return .interrupted(.undone(.scriptKilled)) }
         session.database = order.database
         switch engine.run(job, self) {
         case .returned(let answer):
@@ -116,10 +112,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         case .exceeded(let resource, let line):
             isOutOfTime = resource == .time
             return exhausted(resource, resource.limit(in: limits), line)
-        case .interrupted:
-            if let line = watched?.cancellationLine { return .failure(line) }
-            guard let earlyEnd else { preconditionFailure("only the host interrupts a script") }
-            return earlyEnd
+        case .interrupted: return earlyEnd ?? .interrupted(.undone(.scriptKilled))
         }
     }
 
@@ -322,8 +315,7 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
             count: arguments.count - 1,
             encodedArguments: rest,
             seed: command.needsSeed ? session.destination.nextSeed() : 0,
-            packedElementsMax: shared.packing.elementsMax(for: command),
-            trimsInPlace: session.pipeline.featureLevel >= FeatureLevel.largeRemovals
+            packedElementsMax: shared.packing.elementsMax(for: command)
         )
     }
 
@@ -374,7 +366,6 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
     private func translate(_ index: Int, _ arguments: Arguments, isRESP3: Bool) -> Capture {
         if exchange(&hasTranslated, with: true) { dropTranslation(keepingAtMost: 1 << 20) }
         session.isRESP3 = isRESP3
-        session.pipeline.followFeatureLevel()
         let capture = buffers.capture
         session.destination.run(index, arguments, capture)
         return capture

@@ -130,7 +130,7 @@ struct ScriptLauncher: CommandHandlers {
     /// Whether a call's stored keys are in several groups, or a similar call has recently used several groups.
     func needsCoordinator(_ order: ScriptOrder, routedBy slot: Slot) -> Bool {
         let layout = service.shardLayout
-        guard layout.coordinates, !shared.settings.isRedirecting else { return false }
+        guard layout.isDivided, !shared.settings.isRedirecting else { return false }
         return layout.needsCoordinator(for: order.slots)
             || shared.spanningScripts.contains(order.call(routedBy: slot), now: shared.settings.now())
     }

@@ -42,17 +42,6 @@ struct ScriptOrder: Sendable {
         visitStoredKeys { slots.append(Slot(key: $0)) }
         return slots
     }
-
-    /// The slot of all keys; nil if they are in several, or if there is no key.
-    var commonSlot: Slot? {
-        var (first, isCommon) = (Slot?.none, true)
-        visitStoredKeys { key in
-            guard isCommon else { return }
-            let slot = Slot(key: key)
-            isCommon = exchange(&first, with: slot) ?? slot == slot
-        }
-        return isCommon ? first : nil
-    }
 }
 
 // The format in which a script is sent to the leader; it is never stored. docs/formats/collections.md
@@ -63,7 +52,7 @@ struct ScriptOrder: Sendable {
 //           64 over the data limit · 128 too few replicas
 //
 // Each text has a varint length before it. Only one of the digest and the source is needed, so the other field can hold
-// the answer's size limit as a varint. Earlier versions ignore that limit.
+// the answer's size limit as a varint, followed by the ticket if there is one. Release 1.1.0 then ignores both.
 
 /// A script, together with everything that the leader needs to run it on the client's behalf.
 struct ScriptProgram {
@@ -91,6 +80,8 @@ struct ScriptProgram {
     /// A run that exceeds it has no effect, and returns `AnswerRoom.refusal`.
     let answerBytesMax: Int?
     let scope: ListingScope
+    /// The number by which SCRIPT KILL names this call; nil if the call cannot be killed.
+    var ticket: UInt64?
 
     init(_ order: ScriptOrder, user: Principal?, isBrief: Bool, answerBytesMax: Int? = nil, scope: ListingScope = .all)
     {
@@ -110,16 +101,14 @@ struct ScriptProgram {
     ) throws {
         var reader = ByteReader(bytes)
         let flags = Flags(rawValue: try reader.readByte())
-        // Before feature level 5, this byte held the digest's length. An invalid database number therefore indicates an
-        // older sender.
         guard case (let database?, let scope) = try ListingScope.read(&reader) else {
-            throw RESPError.line("ERR the script came through a node of an earlier version; finish the upgrade")
+            throw DecodingError.invalid(offset: 1, what: "an unknown database")
         }
         let (digestBytes, source) = (try reader.readLengthPrefixed(), try reader.readLengthPrefixed())
-        // Only one of the digest and the source is needed, so the other field may hold the answer's size limit as a
-        // varint. A real digest is too long to be mistaken for a varint.
+        // A real digest is too long to be mistaken for these numbers.
         var spare = ByteReader(flags.contains(.hasSource) ? digestBytes : source)
-        answerBytesMax = (try? spare.readVarint()).flatMap { spare.isAtEnd ? Int(clamping: $0) : nil }
+        let numbers = (room: try? spare.readVarint(), ticket: try? spare.readVarint())
+        (answerBytesMax, ticket) = spare.isAtEnd ? (numbers.room.map(Int.init(clamping:)), numbers.ticket) : (nil, nil)
         let (function, name) = (try Self.readText(&reader), try Self.readText(&reader))
         let credentialVersion = try reader.readVarint()
         let keyCount = Int(clamping: try reader.readVarint())
@@ -194,7 +183,7 @@ struct ScriptProgram {
         if isBrief { flags.insert(.brief) }
         bytes.append(flags.rawValue)
         scope.append(with: order.database, to: &bytes)
-        if hasSource, answerBytesMax != nil {
+        if hasSource, answerBytesMax != nil || ticket != nil {
             appendRoom(to: &bytes)
         } else {
             bytes.append(lengthPrefixed: order.script.code.digest)
@@ -218,8 +207,10 @@ struct ScriptProgram {
     }
 
     private func appendRoom(to bytes: inout [UInt8]) {
-        guard let room = answerBytesMax.map({ UInt64($0) }) else { return bytes.append(0) }
-        bytes.append(UInt8(varintSize(room)))
+        guard answerBytesMax != nil || ticket != nil else { return bytes.append(0) }
+        let room = UInt64(answerBytesMax ?? .max)
+        bytes.append(UInt8(varintSize(room) + (ticket.map(varintSize) ?? 0)))
         bytes.append(varint: room)
+        if let ticket { bytes.append(varint: ticket) }
     }
 }

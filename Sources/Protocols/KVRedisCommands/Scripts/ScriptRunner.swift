@@ -35,6 +35,7 @@ final class ScriptRunner: ProgramRunner {
         self.shared = shared
         loop = LoopContext(eventLoop, shared)
         lastSeed = Atomic(shared.settings.random())
+        if let cluster = shared.service.clusterService { shared.oversight.busy.acceptKills(through: cluster) }
     }
 
     func declaredKeys(of program: UnsafeRawBufferPointer) -> [[UInt8]] {
@@ -108,19 +109,13 @@ final class ScriptRunner: ProgramRunner {
         let limits = program.isBrief || keys.mustBeBrief ? shared.scriptSettings.brief : shared.scriptSettings.full
         let host = ScriptHost(program.order, session, translator.buffers, view, limits)
         host.traces = ScriptTraces()
+        if let ticket = program.ticket { host.isKilled = { [busy = shared.oversight.busy] in busy.isKilled(ticket) } }
         let outcome = host.run(scripts.engine, seed: seed ?? nextSeed())
         switch outcome {
-        // In the next four cases the run will be repeated, so its statistics and `ScriptTraces` are dropped.
+        // In the next four cases the run has no effect and may be repeated, so its statistics and `ScriptTraces` are dropped.
         case .answer(let answer, _) where answer.count > program.answerBytesMax ?? .max: return outcome
         case .exhausted where keys.mustBeBrief: return outcome
-        case .interrupted(.needsScope): return outcome
-        case .interrupted(.undone(let error)):
-            if let level = ScriptUpgrade.level(askedBy: error) {
-                keys.unlessDiscarded { [shared, eventLoop = loop.eventLoop] in
-                    eventLoop.execute { ScriptUpgrade.request(level, from: shared.service) }
-                }
-            }
-            return outcome
+        case .interrupted(.needsScope), .interrupted(.undone): return outcome
         case .exhausted: host.traces?.isOverrun = true
         default: break
         }
@@ -163,7 +158,6 @@ struct LeaderKeys: ScriptKeys {
     private let session: ClientSession?
     private let isOfOneSlot: Bool
     private let scope: ListingScope
-    private let featureLevel: UInt8
     let time: UInt64
     private var slot: Slot?
     private(set) var handledBytes = 0
@@ -172,7 +166,6 @@ struct LeaderKeys: ScriptKeys {
         (self.keys, time, self.scope) = (keys, keys.time, scope)
         self.session = session.isAdministrator ? nil : session
         isOfOneSlot = order.isOfOneSlot
-        featureLevel = session.featureLevel
         slot = isOfOneSlot ? order.words.keys.first.map { Slot(key: $0) } : nil
     }
 
@@ -203,7 +196,7 @@ struct LeaderKeys: ScriptKeys {
     }
 
     mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
-        if checksRequests || featureLevel < FeatureLevel.longStrings, try !admits(Request(bytes, from: .logged)) {
+        if checksRequests , try !admits(Request(bytes, from: .logged)) {
             return body(.failed(ClientSession.deniedError))
         }
         var receipt = Receipt()
@@ -224,8 +217,8 @@ struct LeaderKeys: ScriptKeys {
         try settle(receipt)
     }
 
-    /// Whether `admits` can refuse a request that has no rules for strings.
-    private var checksRequests: Bool { session != nil || isOfOneSlot || featureLevel < FeatureLevel.installations }
+    /// Whether `admits` can refuse a request.
+    private var checksRequests: Bool { session != nil || isOfOneSlot  }
 
     /// Returns whether the user may make the request, and throws if the script must stop.
     private mutating func admits(_ request: Request) throws -> Bool {
@@ -234,9 +227,7 @@ struct LeaderKeys: ScriptKeys {
             if isConfined { throw ScriptInterruption.crossSlot }
             throw RESPError.own("ERR Script attempted to access keys that do not hash to the same slot")
         }
-        if session?.mayDo(request) == false { return false }
-        guard let level = ScriptUpgrade.level(neededBy: request, at: featureLevel) else { return true }
-        throw ScriptInterruption.undone(ScriptUpgrade.refusal(needing: level))
+        return session?.mayDo(request) != false
     }
 
     /// The parts of a reply that concern the whole script.

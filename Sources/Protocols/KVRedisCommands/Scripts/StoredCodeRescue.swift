@@ -14,7 +14,7 @@ struct StoredCodeRescue: SessionPart {
 
     /// Calls `done` without an error once the databases can be flushed safely.
     func prepareFlush(of databases: DatabaseSet, _ done: @escaping Completion) {
-        guard databases == .all, shared.service.featureLevel >= FeatureLevel.longStrings else { return done(nil) }
+        guard databases == .all else { return done(nil) }
         // The script buckets matter only if there are any, which the summary tells.
         findLengths(of: [FunctionCatalog.key, ScriptSummary.key], done) { lengths in
             guard lengths[1] > 0 else { return rewrite(mayBeInPages([lengths[0]]), done) }

@@ -35,8 +35,6 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
     /// An empty batch whose memory the next script for a leader reuses.
     var scriptBatch = RequestBatch()
     var popSources = PopSources()
-    /// The cluster's feature level when this turn began.
-    private(set) var featureLevel: UInt8 = 0
     private let service: any KeyValueService
     private var turn = TurnBatch()
     private let mailbox = ReplyMailbox()
@@ -70,7 +68,6 @@ final class LoopContext: ConnectionLoop, @unchecked Sendable {
     func turnTime() -> UInt64 {
         if cachedNow == 0 {
             cachedNow = NIODeadline.now().uptimeNanoseconds
-            featureLevel = service.featureLevel
             schedule()
         }
         return cachedNow

@@ -85,7 +85,6 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
     var sequencerState = Sequencer.State()
     var writeGuardState = WriteGuard.State()
     var successionState = Succession.State()
-    var trimRetryState = TrimRetry.State()
     var dispatcherState = Dispatcher.State()
     var uploadsState = Uploads.State()
     var destinationState = Destination.State()
@@ -269,7 +268,6 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
         if isClosed { return }
         if succession.hasDeparted { succession.noteProgress() }
         pipeline.shrinkIfIdle()
-        if trimRetry.hasCopy, replies.isEmpty { trimRetry.forget() }
         guard isClosing || (reader.inputHasEnded && !reader.isPaused) else { return }
         if replies.isEmpty, replies.outputBytes == 0, pipeline.batch.items.isEmpty {
             transport?.finish(lingering: ending == .afterError && !reader.inputHasEnded)

@@ -32,7 +32,6 @@ extension RedisSession {
     var sequencer: Sequencer { Sequencer(session: self) }
     var writeGuard: WriteGuard { WriteGuard(session: self) }
     var succession: Succession { Succession(session: self) }
-    var trimRetry: TrimRetry { TrimRetry(session: self) }
     var destination: Destination { Destination(session: self) }
     var replies: ReplyQueue { ReplyQueue(session: self) }
     var transaction: Transaction { Transaction(session: self) }

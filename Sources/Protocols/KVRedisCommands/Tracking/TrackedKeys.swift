@@ -130,7 +130,6 @@ final class TrackedKeys {
     func allChanged() {
         forgetAll()
         for tracker in trackers.values {
-            if center.hub.hasOlderPeer { tracker.session?.abandon() }
             guard tracker.mayHaveCached || tracker.options.isBroadcast else { continue }
             markDue(tracker)
             (tracker.due, tracker.changedKeys, tracker.mayHaveCached) = ([.all], [:], false)

@@ -82,9 +82,6 @@ struct Tracking: CommandHandlers {
 
     private func startTracking(_ asked: TrackingOptions) throws(RESPError) {
         if session.subscriber.closeIfCutOff() { throw RESPError(ServiceError.cutOff) }
-        guard !shared.messages.hub.hasOlderPeer else {
-            throw .line("ERR a node runs an older version that does not report changes; finish the upgrade first")
-        }
         session.subscriber.expectPushes()
         var options = asked
         let before = state.tracker?.options

@@ -26,8 +26,6 @@ struct CommandQueue {
     var isRefused = false
     /// The keys of the commands that kv has refused for reasons of its own; nil if there are no such commands.
     var refusedByLimit: CommandReach?
-    /// Checks that the transaction's keys all belong to one group; nil if no such check applies.
-    var group: TransactionGroup?
     /// Whether all queued commands are read-only.
     private(set) var onlyReads = true
 

@@ -58,11 +58,7 @@ struct Transaction: CommandHandlers {
 
     func multi(_ arguments: Arguments) throws(RESPError) {
         guard !isOpen else { throw .own("ERR MULTI calls can not be nested") }
-        var queue = CommandQueue()
-        if !shared.settings.isRedirecting {
-            queue.group = TransactionGroup(service.shardLayout, watching: watch)
-        }
-        state.queue = queue
+        state.queue = CommandQueue()
         replyOK()
     }
 
@@ -261,13 +257,6 @@ struct Transaction: CommandHandlers {
         if let refusal = refusalAmongSurveys(index) { return refusal }
         guard !entry.flags.contains(.alone) || isSurvey(index) else {
             return "ERR '\(shared.table.commands[index].name)' is not supported in a transaction"
-        }
-        if state.queue?.group != nil {
-            for key in (try? shared.table.commands[index].keyIndices(in: arguments)) ?? [] {
-                guard let refusal = state.queue?.group?.admit(arguments[key]) else { continue }
-                shared.oversight.extraCalls.noteRejection(of: index)
-                return refusal.respLine
-            }
         }
         let bytes = (state.queue?.byteCount ?? 0) + CommandQueue.size(arguments)
         guard bytes > shared.settings.queuedBytesMax.withRoomForElement else { return nil }

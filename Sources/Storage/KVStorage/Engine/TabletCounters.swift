@@ -51,11 +51,6 @@ package struct TabletStatistics: Sendable, Equatable {
 }
 
 extension Tablet {
-    /// Whether any file needs a release that knows value files and partitioned indexes; thread-safe.
-    package var hasExtendedTables: Bool {
-        currentView.version.allFiles.contains { $0.file.metadata.version > SSTableFormat.version }
-    }
-
     /// The current values of the tablet's counters.
     ///
     /// Any thread may read this property.

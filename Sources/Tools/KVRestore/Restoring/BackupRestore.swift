@@ -167,7 +167,7 @@ package struct BackupRestore {
             )
         }
         let point = try RestorePoint(backup, manifest, at: end, bugs: bugs)
-        let layout = RestoreLayout(manifest, members: plan.members.keys.ordered(), featureLevel: point.featureLevel)
+        let layout = RestoreLayout(manifest, members: plan.members.keys.ordered())
         let saved = try point.history.state(after: backup.clusterState(isExpected: manifest.hasClusterState == true))
         let (shards, state) = (try point.shards(of: manifest), plan.keepsUsers ? saved : saved?.withoutUsers)
         return Job(manifest: manifest, plan: plan, point: point, shards: shards, layout: layout, state: state)

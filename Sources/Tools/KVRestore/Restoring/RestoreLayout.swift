@@ -16,10 +16,8 @@ struct RestoreLayout {
     private var owners: [UInt32: GroupID] = [:]
     /// The number of replicas per group; nil if placement was off.
     private let replicas: Int?
-    private let featureLevel: UInt32
 
-    init(_ manifest: BackupManifest, members: [NodeID], featureLevel: UInt8 = 0) {
-        self.featureLevel = max(UInt32(featureLevel), PlacementPolicy.featureLevel)
+    init(_ manifest: BackupManifest, members: [NodeID]) {
         nodes = [.controller: members, GroupID(1): members]
         replicas = manifest.replicas
         guard let replicas, replicas < members.count else { return }
@@ -55,7 +53,7 @@ struct RestoreLayout {
         guard !self.owners.isEmpty || !cuts.isEmpty else { return nil }
         var founding = ControllerCommand.Plan(
             cluster: plan.cluster,
-            featureLevel: cuts.isEmpty ? featureLevel : max(featureLevel, UInt32(FeatureLevel.splits)),
+            featureLevel: FeatureLevel.floor,
             nodes: plan.members.mapValues { ["peer": $0.peer] },
             groups: Dictionary(uniqueKeysWithValues: nodes.keys.map { ($0, founders(of: $0)) }),
             shardMap: try ShardMap(owners: owners.map { .init(group: $0, epoch: Self.firstEpoch) }, cuts: cuts)

@@ -13,21 +13,12 @@ struct RestorePoint {
     private(set) var routes: [ShardRoute]
     /// The last entry to apply for each group.
     private(set) var lastEntries: [UInt32: TruncationPoint]
-    /// Whether the data has seen transactions across groups, and so needs their feature level.
+    /// Whether the data has seen transactions across groups.
     private(set) var hasRounds: Bool
-    /// Whether the data has an etcd keyspace, which needs its feature level too.
+    /// Whether the data has an etcd keyspace.
     private(set) var hasEtcd: Bool
-    private var hasLongStrings: Bool
-    private let hasExtendedTables: Bool
     private(set) var warnings: [String]
     private(set) var history = StateHistory([], until: 0, replayed: [:])
-
-    /// The feature level that the restored rows need.
-    var featureLevel: UInt8 {
-        if hasExtendedTables { return FeatureLevel.extendedTables }
-        if hasLongStrings { return FeatureLevel.longStrings }
-        return hasEtcd ? FeatureLevel.etcd : hasRounds ? FeatureLevel.transactions : 0
-    }
 
     var indexes: [UInt32: LogIndex] { lastEntries.mapValues(\.index) }
 
@@ -46,8 +37,7 @@ struct RestorePoint {
         try backup.checkTail(of: manifest)
         let earliest = manifest.earliestCut
         (lastEntries, hasRounds, warnings) = (earliest, manifest.rounds != nil, manifest.warning.map { [$0] } ?? [])
-        (hasEtcd, hasLongStrings) = (manifest.hasEtcd, manifest.hasLongStrings)
-        hasExtendedTables = manifest.hasExtendedTables
+        hasEtcd = manifest.hasEtcd
         guard let end, try !Self.isReached(end, by: manifest) else {
             // A backup without a tail does not depend on its log, which may be damaged.
             let hasTail = manifest.tail != nil || manifest.groups.contains { $0.tail?.index ?? 0 > $0.index }
@@ -140,7 +130,7 @@ struct RestorePoint {
             )
         }
         (lastEntries, hasRounds) = (lastEntries.filter { visited.contains($0.key) }, hasRounds || cut.hasRounds)
-        (hasEtcd, hasLongStrings) = (hasEtcd || cut.hasEtcd, hasLongStrings || cut.hasLongStrings)
+        hasEtcd = hasEtcd || cut.hasEtcd
     }
 
     /// Whether the backup is already at this point; throws for a point before the backup.

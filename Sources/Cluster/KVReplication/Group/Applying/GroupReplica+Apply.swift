@@ -144,8 +144,6 @@ extension GroupReplica {
         }
         pipeline.commandsApplied()
         if !moving.isEmpty { returnMoving(moving, entry, origins) }
-        if !origins.isEmpty, shards?.hasRefusedForSize == true { requestAllowances() }
-        if !origins.isEmpty, let bytes = shards?.refusedStringBytes, bytes > 0 { requestPages(forStringOf: bytes) }
         if shards?.hasChangedLocks == true { noteLockChange() }
         if shards?.hasChangedEtcd == true {
             // Send the commit index now instead of at the next tick, because followers serve etcd watches.

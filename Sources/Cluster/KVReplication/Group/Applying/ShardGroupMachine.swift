@@ -135,8 +135,6 @@ package final class ShardGroupMachine: GroupStateMachine {
         get { applier.sizeChanges }
         set { applier.sizeChanges = newValue }
     }
-    var hasRefusedForSize: Bool { applier.hasRefusedForSize }
-    var refusedStringBytes: Int { applier.refusedStringBytes }
 
     var workBytes: Int { applier.workBytes }
     var hasChangedLocks: Bool { applier.hasChangedLocks }

@@ -30,8 +30,6 @@ final class ExecutorRound: @unchecked Sendable {
     private let wakeups: Wakeups<Tablet>?
     /// How many of the programs used several slots.
     private(set) var spanningCount = 0
-    /// The length of a string that one of the programs could have written only in pages.
-    private(set) var refusedStringBytes: Int?
     let trial: GroupTrial<Tablet>
     /// The writes of the last request that ran, if they are too large for one entry and must be logged in parts.
     var parted: PartedWrite?
@@ -204,7 +202,6 @@ final class ExecutorRound: @unchecked Sendable {
                     isEmptySequence: job.sequencedCount == 0
                 )
             )
-            if case .failure(let error) = answer, let bytes = error.refusedStringBytes { refusedStringBytes = bytes }
             if !clients.isEmpty { owners.append((writeCount..<trial.writes.count, position)) }
             if trial.spansSlots { spanningCount += 1 }
             job.serveBlockedClients()

@@ -142,13 +142,7 @@ extension LeaderTerm {
     /// After the last part, it proposes the round's final entry.
     private func logParts(of round: ExecutorRound, in group: GroupReplica) {
         guard mayPropose(round, in: group) else { return finish(round, in: group) }
-        do {
-            guard try group.observer?.requestLargeWrites() == true, takesWrites(in: group) else { return }
-        } catch {
-            var others = round.programs
-            others.remove(at: round.outcomes.count - 1).origin.fail(error)
-            return end(round, isValid: false, unfinished: others[...], in: group)
-        }
+        guard takesWrites(in: group) else { return }
         let applied = group.core.log.applied
         while let part = round.parted?.nextPart(applied: applied - min(applied, round.overtakenCount)) {
             guard (try? group.propose(.commands, part, time: round.entryTime(in: group))) != nil else { return }
@@ -226,9 +220,8 @@ extension LeaderTerm {
         // A request in a session has one slot, so its shard must have left this group.
         case .otherGroup where program.item.operation == .inSession: group.returnMoving(program)
         case .otherGroup:
-            program.withRequest {
-                if group.observer?.passToCoordinator($0, origin: program.origin) != true { program.origin.fail(error) }
-            }
+            guard let observer = group.observer else { return program.origin.fail(error) }
+            program.withRequest { observer.passToCoordinator($0, origin: program.origin) }
         }
     }
 
@@ -238,7 +231,6 @@ extension LeaderTerm {
         let unserved = outcomes.indices.filter { !outcomes[$0].isFinal }
         for position in unserved where outcomes[position].isMoving { group.returnMoving(programs[position]) }
         defer { for position in unserved { passOn(programs[position], after: outcomes[position], in: group) } }
-        if let bytes = round.refusedStringBytes { group.requestPages(forStringOf: bytes) }
         guard awaitReadIndex(for: round, in: group) else { return proposeEntry(of: round, in: group) }
         let index = round.stamp.index - 1
         if index > group.appliedIndex, round.trial.canContinue { executor.lastTrial = (round.trial, index) }

@@ -152,11 +152,11 @@ extension LeaderTerm {
 
     /// The payload of a batch's entry, with the leader's size limits if its requests may need them.
     ///
-    /// The limits come last, so that each request keeps the same position in the entry as in `origins`.
+    /// Applying an entry must not depend on a replica's own settings. The limits come last,
+    /// so that each request keeps the same position in the entry as in `origins`.
     private func payload(of filled: Proposals.Filling, in group: GroupReplica) -> [UInt8] {
         let payload = group.momentShift.payload(of: filled)
-        guard filled.hasCompound, group.settings.atomicLimits.raisesFixedLimits, group.observer?.hasLargeWrites == true
-        else { return payload }
+        guard filled.hasCompound, group.settings.atomicLimits.raisesFixedLimits else { return payload }
         var last = EntryBuilder()
         last.appendAllowance(group.settings.atomicLimits)
         return payload + last.payload

@@ -29,9 +29,7 @@ struct FullDiskGate {
         guard group.core.transferTarget == nil else { return true }
         return switch request.item.operation {
         // The leader executor and the coordinator judge a request by what it wrote, after it has run.
-        case .program, .across, .coordinated, .sequence: true
-        case .round:
-            group.observer?.coordinatorHeedsFullDisks == true || RoundCommand(request: request.bytes)?.unlocks == true
+        case .program, .across, .coordinated, .sequence, .round: true
         default: SpaceUse(of: request.bytes).fits(room) || (room == .bookkeeping && isRenewal(request))
         }
     }

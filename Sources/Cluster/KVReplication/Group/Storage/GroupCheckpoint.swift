@@ -74,13 +74,8 @@ struct GroupCheckpoint: Sendable {
             let files = try fileSystem.list(directory).map { file in
                 let path = directory + "/" + file
                 // Ignore a failure to read the table's id, because damage is detected later, when the table is sent.
-                let header = SSTableCheck.isTable(file) ? try? SSTableCheck.header(fileSystem, path) : nil
-                return SnapshotManifest.File(
-                    name: file,
-                    size: try fileSystem.size(path),
-                    tableUID: header?.uid ?? 0,
-                    isExtended: header?.isExtended == true
-                )
+                let uid = SSTableCheck.isTable(file) ? try? SSTableCheck.uid(fileSystem, path) : nil
+                return SnapshotManifest.File(name: file, size: try fileSystem.size(path), tableUID: uid ?? 0)
             }
             return SnapshotManifest.Part(shard: name.shard, epoch: name.epoch, files: files)
         }

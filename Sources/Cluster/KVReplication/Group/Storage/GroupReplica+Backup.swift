@@ -12,8 +12,6 @@ package struct BackupCheckpoint: Sendable {
         package let mark: TabletMark
         /// The tablet's files, with sizes in bytes.
         package let files: [(name: String, size: UInt64)]
-        /// Whether any table has partitions or references to value files.
-        package let hasExtendedTables: Bool
     }
 
     /// The checkpoint's folder, with a subfolder named after each shard's number.
@@ -31,12 +29,7 @@ package struct BackupCheckpoint: Sendable {
         (folder, index, term) = (checkpoint.folder, checkpoint.manifest.index, checkpoint.manifest.term)
         parts = checkpoint.manifest.parts.compactMap { part in
             kept[part.shard].map { name, mark in
-                Part(
-                    name: name,
-                    mark: mark,
-                    files: part.files.map { ($0.name, $0.size) },
-                    hasExtendedTables: part.files.contains(where: \.isExtended)
-                )
+                Part(name: name, mark: mark, files: part.files.map { ($0.name, $0.size) })
             }
         }
     }

@@ -127,14 +127,11 @@ final class IncomingProxy: ReplySink, @unchecked Sendable {
         return refusals?.unread.stop(slots, of: connection, order: firstArrival + tag)
     }
 
-    /// Whether the sender can wait for a delayed write, and names the connections whose order must then be kept.
-    var fetchesWriteReplies: Bool { longForwarding?.ordersWrites(from) == true }
-
     /// Keeps a long reply for the sender to fetch, and returns its placeholder; nil if the reply is sent whole.
     @inline(never)
     private func announce(_ reply: borrowing Reply, tag: UInt64) -> Reply? {
         let isOfWrite = items.dropFirst(Int(clamping: tag)).first?.mayWaitForReplyRoom == true
-        guard !Limit.wholeForwardedReplyBytes.admits(reply.value?.count ?? 0) || (isOfWrite && fetchesWriteReplies)
+        guard !Limit.wholeForwardedReplyBytes.admits(reply.value?.count ?? 0) || isOfWrite
         else {
             return nil
         }

@@ -12,12 +12,11 @@ import KVService
 package struct LongForwarding: Sendable {
     /// The maximum size of a reply that is sent as a single message.
     ///
-    /// It is large enough for the largest value plus the keys that a script has read. Earlier versions of kv expect
-    /// such replies in one piece.
+    /// It is large enough for the largest value plus the keys that a script has read.
     static var wholeReplyBytesMax: Int { Limit.wholeForwardedReplyBytes.value }
     /// The placeholder error that tells the forwarding node to fetch a long reply separately.
     ///
-    /// A node that runs an older version cannot fetch replies, so it shows this error to its client.
+    /// Nodes recognize it by its text, which no client sees.
     private static let announcement = ServiceError(
         .tooLarge,
         "the request took effect, but its reply is too long for this node; upgrade the node"
@@ -42,10 +41,6 @@ package struct LongForwarding: Sendable {
     ///
     /// Later requests from the same client may overtake this request.
     func send(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin, to leader: NodeID) {
-        guard router.core.cluster.connected[leader]?.featureLevel ?? 0 >= UInt32(FeatureLevel.largeWrites) else {
-            let text = "the request is too long for node \(leader), which runs an older version; upgrade it"
-            return origin.fail(ServiceError(.tooLarge, text))
-        }
         guard answers.hasRoom(in: .transfers) else { return origin.fail(Self.busy) }
         var (batch, payload) = (RequestBatch(), [UInt8]())
         batch.append(bytes, like: item, tag: 0, joinsPrevious: false)
@@ -121,10 +116,6 @@ package struct LongForwarding: Sendable {
 
     // MARK: Replies
 
-    func ordersWrites(_ node: NodeID) -> Bool {
-        router.core.cluster.connected[node]?.featureLevel ?? 0 >= FeatureLevel.orderedWrites
-    }
-
     func lease(_ handle: AnswerHandle, to node: NodeID) { answers.lease(handle, to: node) }
 
     /// Keeps a long reply for the peer to fetch, and returns a short placeholder to send instead.
@@ -151,8 +142,7 @@ package struct LongForwarding: Sendable {
         guard reply.outcome == .failed, reply.integer > 0, reply.error == announcement else { return nil }
         return LongMessage(
             id: Int64(bitPattern: reply.version),
-            byteCount: Int(reply.integer),
-            isLeased: reply.expiresAt == LongMessage.leasedMark
+            byteCount: Int(reply.integer)
         )
     }
 
@@ -173,8 +163,8 @@ package struct LongForwarding: Sendable {
             }
             guard isAdmitted else { return router.remoteAnswers.decline(message, from: leader) }
         }
-        // Neither an older leader nor a node that has forwarded the write to this one would wait for a late fetch.
-        let waits = item.mayWaitForReplyRoom && message.isLeased && !(origin.sink is IncomingProxy)
+        // A node that has forwarded the write to this one would not wait for a late fetch.
+        let waits = item.mayWaitForReplyRoom  && !(origin.sink is IncomingProxy)
         router.remoteAnswers.fetch(message, from: leader, for: origin, waitsForRoom: waits) { result in
             decode(result, from: leader, for: item, origin) { origin.complete($0, readAt: position) }
         }

@@ -9,8 +9,6 @@ struct LongMessage: Sendable {
 
     let id: Int64
     let byteCount: Int
-    /// Whether the sender keeps the message as long as it is renewed; an older release may evict it.
-    var isLeased = false
 
     /// Encodes a request for the part at `offset`.
     ///

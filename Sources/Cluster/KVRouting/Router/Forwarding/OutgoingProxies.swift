@@ -22,17 +22,17 @@ struct OutgoingProxies {
             (self.target, self.group, self.deadline) = (target, group, deadline)
         }
 
-        fileprivate func payload(namingConnections: Bool, namingWriters: Bool) -> [UInt8] {
+        fileprivate func payload( namingWriters: Bool) -> [UInt8] {
             var (payload, last) = ([UInt8](), UInt32(0))
             payload.reserveCapacity(requests.bytes.count + origins.count * ProxyFormat.overheadBytesMax)
             for (position, item) in requests.items.enumerated() {
-                if namingConnections, !item.isWrite, let pipeline = origins[position]?.pipeline {
+                if  !item.isWrite, let pipeline = origins[position]?.pipeline {
                     // A read inherits no number, so each one names its own.
                     ProxyFormat.append(item, of: requests, connection: pipeline, to: &payload)
                     last = pipeline
                     continue
                 }
-                let connection = namingConnections && item.isWrite ? origins[position]?.connection ?? 0 : last
+                let connection =  item.isWrite ? origins[position]?.connection ?? 0 : last
                 ProxyFormat.append(
                     item,
                     of: requests,
@@ -189,11 +189,10 @@ struct OutgoingProxies {
 
     /// Turns the pending batches into messages, and marks the batches as sent.
     ///
-    /// The `leader` closure must return a group's current leader. `ordersWrites` says whether a node supports
-    /// `FeatureLevel.orderedWrites`, and `takesWriters` whether it needs and understands `Writers`.
+    /// The `leader` closure must return a group's current leader. `takesWriters` says whether a node needs and
+    /// understands `Writers`.
     mutating func takeFilled(
         _ leader: (GroupID) -> NodeID?,
-        ordersWrites: (NodeID) -> Bool = { _ in false },
         takesWriters: (NodeID) -> Bool = { _ in false }
     ) -> [(NodeID, ProxiedRequests)] {
         guard !filling.isEmpty else { return [] }
@@ -204,10 +203,7 @@ struct OutgoingProxies {
             lastID &+= 1
             sent[lastID] = batch
             if batch.target != leader(batch.group), outdated.insert(lastID).inserted { noteOutdated(batch, by: 1) }
-            let payload = batch.payload(
-                namingConnections: ordersWrites(batch.target),
-                namingWriters: takesWriters(batch.target)
-            )
+            let payload = batch.payload(namingWriters: takesWriters(batch.target))
             return (batch.target, ProxiedRequests(id: lastID, group: batch.group, payload: payload))
         }
     }

@@ -46,18 +46,18 @@ package final class TurnRouter: @unchecked Sendable {
     // MARK: Writes
 
     private func routeWrites(of turn: TurnBatch) {
-        var passesGates = router.passesGates(turn.requests)
+        var mayDelay = router.mayDelay(turn.requests)
         var (routing, own) = (BatchRouting(router), RequestBatch())
         turn.requests.withContents { items, bytes in
             for sender in turn.senders where sender.writes {
-                if passesGates, !sender.joins {
+                if !mayDelay, !sender.joins {
                     routing.route(UnsafeBufferPointer(rebasing: items[sender.positions]), in: bytes, to: sender.sink)
                 } else {
                     turn.copyRequests(at: sender.positions, to: &own)
                     router.route(own, to: sender.sink)
                     // These writes may have been parked or may wait for memory, which changes the route of the next ones.
                     routing = BatchRouting(router)
-                    if router.memory?.writes.isEmpty == false { passesGates = false }
+                    if router.memory?.writes.isEmpty == false { mayDelay = true }
                 }
             }
         }

@@ -1,6 +1,6 @@
 import KVRequests
 
-/// The part of a user that only Redis's ACL rules can express; storing it needs `FeatureLevel.installations`.
+/// The part of a user that only Redis's ACL rules can express.
 package struct ACLRules: Sendable, Equatable {
     /// Whether the user may log in.
     package var isOn = true

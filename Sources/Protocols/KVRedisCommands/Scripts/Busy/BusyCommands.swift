@@ -18,14 +18,16 @@ struct BusyCommands: CommandHandlers {
         guard let script = busy.running else { throw .own("NOTBUSY No scripts in execution right now.") }
         guard script.isFunction == isFunction else { throw .own(script.busyLine) }
         guard controls(script) else { throw .own("NOPERM only administrators may kill another user's script") }
-        guard busy.kill(script) else {
-            throw .own(
-                "UNKILLABLE The script has ended, or runs at a leader that may already have logged its writes."
-                    + " It ends automatically, so wait for it."
-            )
-        }
+        guard !session.destination.isCapturing else { throw .own("UNKILLABLE Send this command outside MULTI.") }
         session.auditor.audit(action: isFunction ? "FUNCTION KILL" : "SCRIPT KILL")
-        replyOK()
+        let sequence = session.pipeline.expectCustom()
+        busy.kill(script, in: shared.service.clusterService) { [session, eventLoop = loop.eventLoop] wasKilled in
+            eventLoop.execute {
+                session.replies.answer(sequence, wasKilled ? .ok : .failed) {
+                    wasKilled ? $0.writeSimple("OK") : $0.writeError("UNKILLABLE The script has ended by itself.")
+                }
+            }
+        }
     }
 
     /// The running function, if there is one; throws BUSY if an EVAL is running instead.

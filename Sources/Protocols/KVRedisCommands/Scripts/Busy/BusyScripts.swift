@@ -1,4 +1,7 @@
 import Dispatch
+import KVBase
+import KVRequests
+import KVService
 import NIOCore
 import Synchronization
 
@@ -13,18 +16,25 @@ final class BusyScripts: Sendable {
     /// only if it is lowered.
     static let defaultMilliseconds: Int64 = 5_000
 
+    private static let killService = "kill-script"
+    /// How many tickets of killed scripts a node remembers; a script needs its own only until it ends.
+    private static let killedMax = 256
+
     private struct State {
         /// The script that is running on the dedicated thread.
-        ///
-        /// Only this script can be killed.
         var onThread: WatchedScript?
         /// The scripts that have passed the threshold; a connection has at most one.
         var overdue: [ObjectIdentifier: WatchedScript] = [:]
+        /// The tickets that were killed at any node, oldest first.
+        var killed: [UInt64] = []
+        /// The KILL commands that wait for the end of a script, by its ticket.
+        var killers: [UInt64: [@Sendable (_ wasKilled: Bool) -> Void]] = [:]
         var isStopping = false
         var whenThreadIsFree: [CheckedContinuation<Void, Never>] = []
 
-        var killable: WatchedScript? { onThread.flatMap { $0.isCancelled ? nil : $0 } }
-        var running: WatchedScript? { killable ?? overdue.values.first }
+        var running: WatchedScript? { onThread ?? overdue.values.first }
+
+        mutating func noteKilled(_ ticket: UInt64) { killed = killed.suffix(BusyScripts.killedMax - 1) + [ticket] }
     }
 
     private let milliseconds = Atomic(defaultMilliseconds)
@@ -49,10 +59,10 @@ final class BusyScripts: Sendable {
 
     /// Makes the node answer other commands with BUSY until `end` is called for this script.
     func markOverdue(_ script: WatchedScript) {
-        change { if !script.isCancelled { $0.overdue[ObjectIdentifier(script)] = script } }
+        change { $0.overdue[ObjectIdentifier(script)] = script }
     }
 
-    /// Runs `work` on the dedicated thread, which stays reserved until `end` is called for this script.
+    /// Runs `work` on the dedicated thread, which stays reserved until `leaveThread` is called.
     /// - Returns: false if another script is using the thread, or if the node is stopping.
     func runOnThread(_ script: WatchedScript, _ work: @escaping @Sendable () -> Void) -> Bool {
         let isFree = state.withLock { state in
@@ -64,26 +74,54 @@ final class BusyScripts: Sendable {
         return isFree
     }
 
-    /// Stops tracking a script, which can then no longer be cancelled.
-    func end(_ script: WatchedScript) {
-        let waiting = change { state -> [CheckedContinuation<Void, Never>] in
-            state.overdue[ObjectIdentifier(script)] = nil
-            guard state.onThread === script else { return [] }
+    func leaveThread() {
+        let waiting = state.withLock { state in
             state.onThread = nil
             return exchange(&state.whenThreadIsFree, with: [])
         }
         for continuation in waiting { continuation.resume() }
     }
 
-    /// Cancels a running script.
-    ///
-    /// Returns false if the script has already ended, or was sent to a leader.
-    func kill(_ script: WatchedScript) -> Bool {
-        change { state in
-            guard state.killable === script else { return false }
-            script.cancel(.killed)
+    /// Stops tracking a script, and tells the KILL commands that wait for it whether it has ended without effect.
+    func end(_ script: WatchedScript, wasKilled: Bool) {
+        let killers = change { state in
             state.overdue[ObjectIdentifier(script)] = nil
+            return state.killers.removeValue(forKey: script.ticket) ?? []
+        }
+        for killer in killers { killer(wasKilled) }
+    }
+
+    // MARK: Killing
+
+    var isStopping: Bool { state.withLock(\.isStopping) }
+
+    func isKilled(_ ticket: UInt64) -> Bool { state.withLock { $0.killed.contains(ticket) } }
+
+    /// Asks every node to end a script, because any of them may run it next.
+    ///
+    /// `completion` gets the script's own outcome, so a script never takes effect after KILL has answered OK.
+    func kill(
+        _ script: WatchedScript,
+        in cluster: (any ClusterService)?,
+        completion: @escaping @Sendable (_ wasKilled: Bool) -> Void
+    ) {
+        let isRunning = state.withLock { state in
+            guard state.onThread === script || state.overdue[ObjectIdentifier(script)] != nil else { return false }
+            state.noteKilled(script.ticket)
+            state.killers[script.ticket, default: []].append(completion)
             return true
+        }
+        guard isRunning else { return completion(false) }
+        cluster?.callAll(Self.killService, [UInt8](fields: script.ticket)) { _ in }
+    }
+
+    func acceptKills(through cluster: any ClusterService) {
+        cluster.serve(Self.killService) { [self] question, _, reply in
+            guard let ticket = try? UInt64(decoding: question) else {
+                return reply(.failure(ServiceError(.badRequest, "the ticket of a script cannot be decoded")))
+            }
+            state.withLock { $0.noteKilled(ticket) }
+            reply(.success([]))
         }
     }
 
@@ -94,7 +132,6 @@ final class BusyScripts: Sendable {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             let isFree = state.withLock { state in
                 state.isStopping = true
-                state.killable?.cancel(.nodeStopping)
                 if state.onThread != nil { state.whenThreadIsFree.append(continuation) }
                 return state.onThread == nil
             }

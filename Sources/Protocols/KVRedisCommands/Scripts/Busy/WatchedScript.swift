@@ -1,37 +1,22 @@
+import KVRequests
 import NIOCore
-import Synchronization
 
 /// A script run that is timed against `busy-reply-threshold`.
 final class WatchedScript: Sendable {
-    /// Why a run was ended from outside.
-    enum Cancellation: UInt8 {
-        case killed = 1
-        case nodeStopping
-    }
-
     let order: ScriptOrder
     let user: String
     let startedAt: NIODeadline
-    private let reason = Atomic<UInt8>(0)
+    /// A random number that names the call at every node.
+    let ticket: UInt64
 
-    init(_ order: ScriptOrder, user: String, startedAt: NIODeadline) {
-        (self.order, self.user, self.startedAt) = (order, user, startedAt)
+    init(_ order: ScriptOrder, user: String, startedAt: NIODeadline, ticket: UInt64) {
+        (self.order, self.user, self.startedAt, self.ticket) = (order, user, startedAt, ticket)
     }
 
     var isFunction: Bool { order.function != nil }
-    var isCancelled: Bool { reason.load(ordering: .relaxed) != 0 }
 
-    func cancel(_ cancellation: Cancellation) { reason.store(cancellation.rawValue, ordering: .relaxed) }
-
-    /// The error for the client that started the script; nil unless the script was cancelled.
-    var cancellationLine: String? {
-        switch Cancellation(rawValue: reason.load(ordering: .relaxed)) {
-        case nil: nil
-        case .killed: "ERR Script killed by user with \(killCommand). Nothing was done."
-        case .nodeStopping:
-            "ERR the script was ended because the node is stopping, so nothing was done; use another node"
-        }
-    }
+    /// The error for the client that started the script, once it is killed.
+    var killedLine: String { "ERR Script killed by user with \(killCommand). Nothing was done." }
 
     /// The error that other clients get.
     ///
@@ -41,4 +26,9 @@ final class WatchedScript: Sendable {
     }
 
     private var killCommand: String { isFunction ? "FUNCTION KILL" : "SCRIPT KILL" }
+}
+
+extension ServiceError {
+    /// The refusal with which a killed script ends, wherever it runs; a script cannot produce it by itself.
+    static let scriptKilled = ServiceError(.conflict, "the script was killed, so nothing was done")
 }

@@ -36,12 +36,7 @@ struct CatalogStore: SessionPart {
 
     /// Finds the current catalog; `next` runs in a later turn of the event loop.
     func readCatalog(_ next: @escaping CatalogCompletion<KnownCatalog>) {
-        let failed: CatalogCompletion<KnownCatalog> = { [shared] failure in
-            // The read is refused until all members are upgraded. No library can exist before then, so the catalog is
-            // empty.
-            next(shared.service.featureLevel < FeatureLevel.applications ? .success(KnownCatalog()) : failure)
-        }
-        askAboutCatalog(.version, failed) { head in
+        askAboutCatalog(.version, next) { head in
             let known = shared.functions.withLock { $0 }
             if known.version == (head.outcome == .found ? head.version : 0) { return next(.success(known)) }
             askAboutCatalog(.value(version: head.version), next) { reply in

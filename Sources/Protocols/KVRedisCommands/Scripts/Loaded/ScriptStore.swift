@@ -34,10 +34,6 @@ struct ScriptStore: Sendable {
     private var shared: RESPShared { session.shared }
     private var eventLoop: any EventLoop { session.loop.eventLoop }
     private var lease: TimeAmount { .milliseconds(shared.settings.scripts.leaseMilliseconds) }
-    /// Whether the cluster's feature level supports stored scripts.
-    ///
-    /// If not, requests for their keys may be refused.
-    private var isUpgraded: Bool { shared.service.featureLevel >= FeatureLevel.applications }
 
     /// Logs the failure of a change that ran after EXEC.
     ///
@@ -59,7 +55,7 @@ struct ScriptStore: Sendable {
         let now = eventLoop.now
         let (isValid, mustRenew) = shared.loadedScripts.withLock { $0.useLease(at: now) }
         if mustRenew { read(bucket: nil) { _ in } }
-        return isValid || !isUpgraded ? shared.script(digest) : nil
+        return isValid  ? shared.script(digest) : nil
     }
 
     /// Updates this listener's cache from the cluster, so that it has the stored scripts with these digests.
@@ -73,7 +69,7 @@ struct ScriptStore: Sendable {
                 if missing.isEmpty {
                     shared.loadedScripts.withLock { $0.leaseEnd = eventLoop.now + Self.leaseAfterFailure }
                 }
-                done(missing.isEmpty || !isUpgraded ? nil : error)
+                done(missing.isEmpty  ? nil : error)
             }
         }
     }
@@ -96,12 +92,11 @@ struct ScriptStore: Sendable {
 
     /// Stores a script in the cluster.
     ///
-    /// If the cluster is not fully upgraded or its disks are full, only this listener keeps the script. Workers may need
-    /// it to drain their queues.
+    /// If the disks are full, only this listener keeps the script. Workers may need it to drain their queues.
     func load(_ script: CachedScript, _ done: @escaping Completion) {
         let end: Completion = { error in
             guard let error else { return done(nil) }
-            done(!isUpgraded || error.text.hasPrefix("DISKFULL ") ? keepUnstored(script) : error)
+            done( error.text.hasPrefix("DISKFULL ") ? keepUnstored(script) : error)
         }
         // Most scripts are already stored, so check that before queueing behind other changes.
         read(bucket: ScriptBucket.number(of: script.digest), end) { reading in
@@ -163,14 +158,12 @@ struct ScriptStore: Sendable {
     ///
     /// Before calling `done`, it waits for one lease period, so that no other listener still uses a cached copy.
     func flush(_ done: @escaping Completion) {
-        let end: Completion = { error in eventLoop.scheduleTask(in: lease) { done(isUpgraded ? error : nil) } }
+        let end: Completion = { error in eventLoop.scheduleTask(in: lease) { done(error) } }
         inTurn(end) { flush(tries: 0, $0) }
     }
 
     private func flush(tries: Int, _ done: @escaping Completion) {
         read(bucket: nil, done) { reading in
-            // With nothing to flush, skip the write, which would needlessly raise the cluster's feature level.
-            guard isUpgraded || reading.summary.size > 0 else { return done(nil) }
             let before = reading.summary.flushedAt
             let summary = ScriptSummary(flushedAt: max(shared.settings.now(), before &+ 1))
             let flushed: Completion = { error in
@@ -189,14 +182,8 @@ struct ScriptStore: Sendable {
     // MARK: Requests
 
     private func inTurn(_ done: @escaping Completion, _ change: @escaping @Sendable (@escaping Completion) -> Void) {
-        let slot = Slot(key: ScriptSummary.key)
-        shared.scriptStoreGate.enter(slot) { [eventLoop] in
-            eventLoop.execute {
-                change { error in
-                    shared.scriptStoreGate.leave(slot)
-                    done(error)
-                }
-            }
+        shared.scriptStoreTurns.take { [eventLoop] turn in
+            eventLoop.execute { change { error in withExtendedLifetime(turn) { done(error) } } }
         }
     }
 

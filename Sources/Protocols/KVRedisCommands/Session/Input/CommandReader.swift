@@ -172,7 +172,6 @@ struct CommandReader: SessionPart {
     ) -> (consumed: Int, end: RequestParser.Step) {
         state.isProcessing = true
         session.dispatcher.beginBurst()
-        if session.pipeline.featureLevel < loop.featureLevel { session.pipeline.followFeatureLevel() }
         let start = receivedBytes &- session.readAhead.byteCount &- all.count
         var consumed = 0
         if state.longCommand != nil, !session.isClosing {

@@ -34,8 +34,6 @@ final class Capture {
     var onlyReads = false
     /// Whether one of the commands is XREAD, which would end its reply early in the log.
     var readsStreams = false
-    /// Whether a command may trim a list or a stream.
-    var mayTrim = false
     /// Whether one of the commands is known to use several groups.
     var spansGroups = false
     /// The digests of the scripts whose sources the requests carry.

@@ -108,7 +108,7 @@ struct Destination: SessionPart {
 
     /// Adds a script to the transaction; `add` is told whether an earlier call already has the source.
     func addScript(_ script: CachedScript, _ add: (_ isShared: Bool) throws(RESPError) -> Void) throws(RESPError) {
-        let isShared = state.capture?.scripts.contains(script.digest) == true && service.shardLayout.hasSequences
+        let isShared = state.capture?.scripts.contains(script.digest) == true 
         try add(isShared)
         if isShared { state.capture?.sharesSources = true } else { state.capture?.scripts.insert(script.digest) }
     }
@@ -256,7 +256,6 @@ struct Destination: SessionPart {
                 ? .line("EXECABORT a session cannot hold scripts, MSETNX, MSETEX or keys of several slots") : .crossSlot
         }
         capture.isInSession = stamp != nil
-        capture.mayTrim = items.contains { batch.items[$0].mayTrim }
         capture.onlyReads = batch.onlyReads(from: first)
         capture.changesNothing = stamp == nil && capture.onlyReads
         var route = batch.atomicRoute(from: first, in: service.shardLayout)
@@ -279,7 +278,6 @@ struct Destination: SessionPart {
             } else {
                 batch.joinAcrossSlots(from: first, flags: capture.sharesSources ? .sharesSources : [], tag: tag)
             }
-            if isLong { batch.requireForLast(FeatureLevel.largeWrites) }
             if isCoordinated { batch.coordinateLast() }
         }
         // Messages are published with the reply, and the replies to a batch of writes may arrive in any order.
@@ -305,7 +303,6 @@ struct Destination: SessionPart {
             batch.outgrowsTransaction(from: batch.items.count - 1)
         else { return false }
         batch.makeLastSpanSlots()
-        batch.requireForLast(FeatureLevel.largeWrites)
         session.pipeline.sendLastAlone()
         return true
     }

@@ -34,13 +34,11 @@ struct Pipeline: SessionPart {
         fileprivate var isOutOfTurn = false
         fileprivate var loneCommand: LoneCommand?
         fileprivate var uncertain = UncertainWrites()
-        /// The cluster's feature level, as far as the batch follows it; the level never falls.
-        fileprivate var featureLevel: UInt8 = 0
 
         init(_ shared: RESPShared) {
             window = PipelineWindow(shared.pipelineBytes)
             batch.redirects = shared.settings.isRedirecting
-            batch.strings = StringPolicy(shared.limits.strings, featureLevel: 0)
+            batch.strings = shared.service.stringPolicy
         }
     }
 
@@ -73,22 +71,6 @@ struct Pipeline: SessionPart {
         state.uncertain.forget(before: session.replies.head)
         return !hasReadsInFlight && !session.sequencer.isActive && !holdsCommands && state.batch.items.isEmpty
             && state.uncertain.isEmpty && !state.sendsMuch
-    }
-
-    var featureLevel: UInt8 { state.featureLevel }
-    var hasLongStrings: Bool { state.featureLevel >= FeatureLevel.longStrings }
-
-    /// Lets the batch use the formats that the feature level allows.
-    @inline(never)
-    func followFeatureLevel() {
-        let level = shared.service.featureLevel
-        guard level > state.featureLevel else { return }
-        state.featureLevel = level
-        if level >= FeatureLevel.largeRemovals { state.batch.trimsInPlace = true }
-        guard hasLongStrings else { return }
-        var policy = shared.service.stringPolicy
-        policy.uploadOwner = state.batch.strings?.uploadOwner ?? 0
-        state.batch.strings = policy
     }
 
     /// Whether enough requests were answered for a paused client to continue.
@@ -176,7 +158,6 @@ struct Pipeline: SessionPart {
     func submitBatch() {
         guard !state.batch.items.isEmpty else { return session.sequencer.isActive ? session.sequencer.advance() : () }
         session.ledger.record(state.batch.items, head: session.replies.head)
-        if state.batch.items[0].mayTrim, !state.batch.trimsInPlace { session.trimRetry.keep(state.batch) }
         state.submitted.reads += state.batched.reads
         state.submitted.writes += state.batched.writes
         state.batched = (0, 0)
@@ -426,14 +407,9 @@ struct Pipeline: SessionPart {
     func gather(
         _ batch: borrowing RequestBatch,
         from service: any KeyValueService,
-        bytesMax: Int = .max,
         _ next: @escaping @Sendable (Result<[OwnedReply], ServiceError>) -> Void
     ) {
-        let sink = GatheringSink(
-            count: batch.items.count,
-            bytesMax: bytesMax,
-            writers: session.tracking.tracker?.writers
-        ) {
+        let sink = GatheringSink(count: batch.items.count, writers: session.tracking.tracker?.writers) {
             [shared, eventLoop = loop.eventLoop] results in
             let replies = Result { () throws(ServiceError) in
                 try results.map { one throws(ServiceError) in try one.get() }

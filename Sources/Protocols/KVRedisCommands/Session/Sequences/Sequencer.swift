@@ -148,8 +148,7 @@ struct Sequencer: SessionPart {
         let (layout, commands) = (service.shardLayout, waiting)
         let count = min(commands.count, session.sequencerState.pace.lengthMax)
         let waitsMax = mayBeOptional(in: layout) ? shared.settings.pipelineWaitsMax : nil
-        guard layout.hasSequences,
-            let plan = SequencePlan(count: count, waitsMax: waitsMax, { commands[$0].job(in: layout, of: session) })
+        guard let plan = SequencePlan(count: count, waitsMax: waitsMax, { commands[$0].job(in: layout, of: session) })
         else { return false }
         session.sequencerState.openSequenceCount = plan.parts.count
         for part in plan.parts {
@@ -164,10 +163,9 @@ struct Sequencer: SessionPart {
         return true
     }
 
-    /// A pipeline must neither raise the feature level, nor bypass the redirections of Redis Cluster.
+    /// A pipeline must not bypass the redirections of Redis Cluster.
     private func mayBeOptional(in layout: ShardLayout) -> Bool {
-        layout.coordinates && session.sequencerState.pace.mayBeOptional && !shared.settings.isRedirecting
-            && service.featureLevel >= FeatureLevel.transactions
+        layout.isDivided && session.sequencerState.pace.mayBeOptional && !shared.settings.isRedirecting
     }
 
     /// Removes the commands that a sequence has answered; the counts are those of its jobs.

@@ -74,13 +74,13 @@ final class WaitingCommand: @unchecked Sendable {
             return mayPublish ? SequencePlan.Job(kind: .message, place: .scattered, publishesHere: true) : nil
         case .script(let call):
             guard let slot = call.sequencedRequest?.items[0].slot else { return nil }
-            let spans = layout.coordinates && session.scripts.needsCoordinator(call.order, routedBy: slot)
+            let spans = layout.isDivided && session.scripts.needsCoordinator(call.order, routedBy: slot)
             let place: SequencePlan.Place = spans ? .coordinator : .group(layout.locate(slot).group)
             return SequencePlan.Job(kind: .alone, place: place, mayPublishAtLeader: true)
         case .requests(let requests, let kind):
             let detail = session.replies[aggregateOf: number]
             let hasActions = detail?.capture?.actions.isEmpty == false
-            guard Self.suitSequence(requests, featureLevel: session.service.featureLevel), detail?.dumped == nil,
+            guard Self.suitSequence(requests), detail?.dumped == nil,
                 !hasActions || mayPublish
             else { return nil }
             // A later write may have to wait for an uncertain one, and a sequence saves that wait.
@@ -101,9 +101,8 @@ final class WaitingCommand: @unchecked Sendable {
         }
     }
 
-    private static func suitSequence(_ requests: RequestBatch, featureLevel: UInt8) -> Bool {
-        requests.featureLevel <= featureLevel
-            && requests.items.allSatisfy { item in
+    private static func suitSequence(_ requests: RequestBatch) -> Bool {
+         requests.items.allSatisfy { item in
                 guard item.consistency != .stale else { return false }
                 return requests.items.count == 1
                     ? item.operation.mayBeInSequence || item.operation == .coordinated

@@ -76,7 +76,8 @@ package final class SharedResources: Sendable {
         set { isDiscarding.store(newValue, ordering: .relaxed) }
     }
 
-    /// Whether tablets may write value files and partitioned indexes, which older releases cannot read.
+    /// Whether tablets may write value files and partitioned indexes; false while the cluster is below the floor of the
+    /// feature levels.
     package var writesExtendedTables: Bool {
         get { isExtended.load(ordering: .relaxed) }
         set { isExtended.store(newValue, ordering: .relaxed) }

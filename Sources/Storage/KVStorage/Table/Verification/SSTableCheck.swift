@@ -13,21 +13,13 @@ package enum SSTableCheck {
     /// Call it on a worker.
     /// - Throws: `corruption` if the header is damaged, `file` if it cannot be read.
     package static func uid(_ fileSystem: any FileSystem, _ path: String) throws(StorageError) -> UInt64 {
-        try header(fileSystem, path).uid
-    }
-
-    /// Like `uid`, but also tells whether the table has partitions or references to value files.
-    package static func header(
-        _ fileSystem: any FileSystem,
-        _ path: String
-    ) throws(StorageError) -> (uid: UInt64, isExtended: Bool) {
         let file: any File
         do throws(FileError) { file = try fileSystem.open(path, .read) } catch { throw .file(error) }
         defer { file.close() }
         let header = try SSTableFooter.read(file, 0, SSTableFormat.headerSize)
         let uid = header.number(UInt64.self, at: 16)
         try SSTableFooter.checkHeader(file, uid: uid)
-        return (uid, header.number(UInt16.self, at: 8) > SSTableFormat.version)
+        return uid
     }
 
     /// Verifies the header, every block and the footer.
