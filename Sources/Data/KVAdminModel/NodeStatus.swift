@@ -227,6 +227,10 @@ public struct NodeStatus: Sendable, Equatable, Codable {
     public var incarnation: String
     /// The program's version.
     public var softwareVersion: String
+    /// The cluster's feature level; nil before the cluster has formed, or on a node of release 1.1.0.
+    public var featureLevel: UInt32?
+    /// The highest feature level that the node supports; nil whenever `featureLevel` is.
+    public var featureLevelMax: UInt32?
     /// Whether the node is ready to serve requests.
     public var isReady: Bool
     /// Whether the node was removed from the cluster, in which case the other fields may be stale.
@@ -265,7 +269,7 @@ public struct NodeStatus: Sendable, Equatable, Codable {
         case softwareVersion = "version"
         case isReady = "ready"
         case isRemoved = "removed"
-        case silentStandbyNodes
+        case silentStandbyNodes, featureLevel, featureLevelMax
         case alarms, groups, locations, peers, standbyNodes, standby, storage, disks, snapshots, evictionRulesSinceMs
     }
 
@@ -307,5 +311,6 @@ extension NodeStatus: CustomResponse {
         if locations.isEmpty { fields.omit("locations") }
         if evictionRulesSinceMs == nil { fields.omit("evictionRulesSinceMs") }
         if standby == nil { fields.omit("standby") }
+        if featureLevel == nil { for name in ["featureLevel", "featureLevelMax"] { fields.omit(name) } }
     }
 }

@@ -20,7 +20,7 @@ struct CodingTests {
                 decode(
                     NodeStatus.self,
                     #"{"removed":true,"locations":[{}],"evictionRulesSinceMs":1,"standby":{},"#
-                        + #""standbyNodes":["4"],"silentStandbyNodes":["4"]}"#
+                        + #""featureLevel":14,"featureLevelMax":14,"standbyNodes":["4"],"silentStandbyNodes":["4"]}"#
                 ),
                 ["keptTabletCount", "slotRanges", "addresses"]
             ),

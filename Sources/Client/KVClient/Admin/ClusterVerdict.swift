@@ -1,3 +1,5 @@
+import KVBase
+
 /// Whether a cluster is healthy, and if not, why.
 public struct ClusterVerdict: Sendable, Equatable {
     /// The problems, worst first; empty if the cluster is healthy.
@@ -74,7 +76,19 @@ public struct ClusterVerdict: Sendable, Equatable {
             if !reasons.contains(text) { reasons.append(text) }
         }
         self.reasons = reasons
-        self.notes = notes
+        self.notes = notes + [Self.unfinishedUpgrade(statuses)].compactMap(\.self)
+    }
+
+    /// What remains to be done if the cluster's feature level is below that of a node's release.
+    private static func unfinishedUpgrade(_ statuses: [NodeStatus]) -> String? {
+        guard let level = statuses.compactMap(\.featureLevel).max(),
+            let newest = statuses.compactMap(\.featureLevelMax).max(), level < newest
+        else { return nil }
+        let remedy =
+            level < FeatureLevel.floor
+            ? "Upgraded nodes serve keys once a majority runs, and no node of release 1.0.0 does"
+            : "Once all nodes are upgraded and you will not roll back, run 'kvctl cluster finish-upgrade'"
+        return "the upgrade is not finished: the cluster has feature level \(level) of \(newest). \(remedy)"
     }
 
     /// The peers reported by the nodes that are ready, or by all nodes if none is ready.

@@ -8,14 +8,11 @@ package struct ParkedRequests {
     package enum Cause: CaseIterable {
         /// The request waits until this node can reach a leader.
         case leader
-        /// The request waits for the answers to earlier writes that the same client sent to a former leader.
-        case earlierWrites
         /// The request waits for its shard to finish moving.
         case shard
     }
 
     private var forLeader: WaitingRequests
-    private var forEarlierWrites: WaitingRequests
     private var forShard: WaitingRequests
     private var heldShards: Set<ShardID> = []
     private var awaitedGroups: Set<GroupID> = []
@@ -23,7 +20,6 @@ package struct ParkedRequests {
     /// Creates empty queues, each of which stops accepting requests once it reaches either limit.
     init(countMax: Int, bytesMax: Int) {
         forLeader = WaitingRequests(countMax: countMax, bytesMax: bytesMax)
-        forEarlierWrites = WaitingRequests(countMax: countMax, bytesMax: bytesMax)
         forShard = WaitingRequests(countMax: countMax, bytesMax: bytesMax)
     }
 
@@ -31,7 +27,6 @@ package struct ParkedRequests {
     func count(_ cause: Cause) -> Int {
         switch cause {
         case .leader: forLeader.count
-        case .earlierWrites: forEarlierWrites.count
         case .shard: forShard.count
         }
     }
@@ -75,15 +70,14 @@ package struct ParkedRequests {
         return withQueue(cause) { $0.takeAll() }
     }
 
-    /// Removes the next request that has waited too long for a leader or for earlier writes.
+    /// Removes the next request that has waited too long for a leader .
     mutating func takeExpired(at now: UInt64) -> WaitingRequests.Request? {
-        forLeader.takeExpired(at: now) ?? forEarlierWrites.takeExpired(at: now)
+        forLeader.takeExpired(at: now)
     }
 
     private mutating func withQueue<Result>(_ cause: Cause, _ body: (inout WaitingRequests) -> Result) -> Result {
         switch cause {
         case .leader: body(&forLeader)
-        case .earlierWrites: body(&forEarlierWrites)
         case .shard: body(&forShard)
         }
     }

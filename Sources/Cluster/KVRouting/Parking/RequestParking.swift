@@ -54,7 +54,7 @@ package final class RequestParking: @unchecked Sendable {
         return requests
     }
 
-    /// Fails the requests that have waited too long for a leader or for earlier writes.
+    /// Fails the requests that have waited too long for a leader .
     func expireParked(at now: UInt64) {
         assert(core.home.isCurrentOrIdle)
         var errors: [GroupID: ServiceError] = [:]
@@ -76,20 +76,6 @@ package final class RequestParking: @unchecked Sendable {
                 ServiceError(
                     .overloaded,
                     "\(parkedCount(.leader)) requests are already waiting for a leader; reduce the load"
-                )
-            )
-            return
-        }
-    }
-
-    /// Parks a write until the same client's earlier writes have been answered or sent back by a former leader.
-    func follow(_ bytes: UnsafeRawBufferPointer, item: RequestBatch.Item, origin: Origin) {
-        assert(core.home.isCurrentOrIdle)
-        guard park(bytes, item: item, origin: origin, for: .earlierWrites, until: origin.deadline) else {
-            origin.fail(
-                ServiceError(
-                    .overloaded,
-                    "\(parkedCount(.earlierWrites)) writes are already waiting for earlier writes; reduce the load"
                 )
             )
             return

@@ -9,25 +9,8 @@ import KVRequests
 /// The later writes of its connection wait behind it. Each peer limits its unanswered requests, which bounds the queue.
 /// Use this class only on the home scheduler.
 final class ForwardedWrites {
-    /// The writes that must keep their order: those of one connection or, without a connection, those of one slot.
-    private enum Line: Hashable {
-        case connection(NodeID, UInt32)
-        case slot(NodeID, Slot)
-    }
-
-    /// One write, or several that are atomic together.
-    private struct Run {
-        let batch: RequestBatch
-        let proxy: IncomingProxy
-        let lines: Set<Line>
-        /// Since when no earlier write has been ahead of the run.
-        var firstSince: UInt64?
-    }
-
     private let core: NodeCore
-    /// In the order of arrival.
-    private var held: [Run] = []
-    private var heldLines: Set<Line> = []
+    private var held = HeldWrites()
     private var nextSignOfLife: UInt64 = 0
     private var lastLook: (time: UInt64, openBytes: Int) = (0, 0)
 
@@ -35,33 +18,21 @@ final class ForwardedWrites {
 
     var isEmpty: Bool { held.isEmpty }
 
-    func holdsWrites(of node: NodeID) -> Bool { held.contains { $0.proxy.from == node } }
+    func holdsWrites(of node: NodeID) -> Bool { !runs(of: node).isEmpty }
 
     /// Holds back the writes that must wait, and returns the other requests; nil if the batch needs no room.
     func admit(_ batch: RequestBatch, for proxy: IncomingProxy) -> RequestBatch? {
         guard !held.isEmpty || replyBytes(of: batch) > 0 else { return nil }
-        var (admitted, rest) = (RequestBatch(), batch.items[...])
-        while let first = rest.first {
-            let end = rest.dropFirst().firstIndex { !$0.joinsPrevious } ?? rest.endIndex
-            let items = rest[..<end]
-            rest = rest[end...]
-            if first.mayWaitForReplyRoom {
-                var writes = RequestBatch()
-                Self.append(items, of: batch, to: &writes)
-                let lines = items.map { item in
-                    proxy.connection(of: item.tag).map { Line.connection(proxy.from, $0) }
-                        ?? Line.slot(proxy.from, item.slot)
-                }
-                let run = Run(batch: writes, proxy: proxy, lines: Set(lines))
-                if !heldLines.isDisjoint(with: run.lines) || !reserve(for: run) {
-                    core.host.answers.noteDelayed()
-                    hold(run)
-                    continue
-                }
+        return batch.leaving(writesThat: \.mayWaitForReplyRoom) { writes in
+            let lines = writes.items.map { item -> HeldWrites.Line in
+                proxy.connection(of: item.tag).map { .connection(proxy.from, $0) } ?? .slot(proxy.from, item.slot)
             }
-            Self.append(items, of: batch, to: &admitted)
+            let run = HeldWrites.Run(writes, for: proxy, in: Array(Set(lines)))
+            if held.isFirst(run), reserve(for: run) { return false }
+            core.host.answers.noteDelayed()
+            held.append(run)
+            return true
         }
-        return admitted
     }
 
     /// Removes and returns the writes that may run now.
@@ -73,44 +44,42 @@ final class ForwardedWrites {
         guard answers.counts.bytes != lastLook.openBytes || now >= lastLook.time + settings.tickNanoseconds else {
             return []
         }
-        var (admitted, refusedLines) = ([Run](), Set<Line>())
-        heldLines = []
-        for var run in exchange(&held, with: []) {
-            let followsRefusal = !refusedLines.isDisjoint(with: run.lines)
-            let isFirst = !followsRefusal && heldLines.isDisjoint(with: run.lines)
-            if isFirst, run.firstSince == nil { run.firstSince = now }
-            let isOverdue = run.firstSince.map { now >= $0 + answers.limits.leaseNanoseconds } == true
-            if isFirst, reserve(for: run, isOverdue: isOverdue) {
-                admitted.append(run)
-            } else if isOverdue || followsRefusal {
-                refusedLines.formUnion(run.lines)
-                for item in run.batch.items { run.proxy.complete(item.tag, .failed(answers.refuse())) }
-            } else {
-                hold(run)
+        var (admitted, refusedLines) = ([HeldWrites.Run](), Set<HeldWrites.Line>())
+        for run in held.runs() {
+            if refusedLines.isDisjoint(with: run.lines) {
+                guard held.isFirst(run) else { continue }
+                if run.reason == .earlierWrite { held.wait(run, for: .replyRoom(since: now)) }
+                guard case .replyRoom(let since) = run.reason else { preconditionFailure("\(run.reason) at a leader") }
+                let isOverdue = now >= since + answers.limits.leaseNanoseconds
+                if reserve(for: run, isOverdue: isOverdue) {
+                    held.release(run)
+                    admitted.append(run)
+                    continue
+                }
+                guard isOverdue else { continue }
             }
+            refusedLines.formUnion(run.lines)
+            held.drop(run)
+            for item in run.batch.items { run.sink.complete(item.tag, .failed(answers.refuse())) }
         }
         lastLook = (now, answers.counts.bytes)
         Self.sendSignsOfLife(for: admitted)
         if now >= nextSignOfLife {
             nextSignOfLife = now + settings.requestTimeoutNanoseconds / 4
-            Self.sendSignsOfLife(for: held)
+            Self.sendSignsOfLife(for: held.runs())
         }
         return admitted.map { ($0.batch, $0.proxy) }
     }
 
     /// Drops the writes of a node that has given them up, because its connection was lost.
     func forget(_ node: NodeID) {
-        held.removeAll { $0.proxy.from == node }
-        heldLines = Set(held.flatMap(\.lines))
+        for run in runs(of: node) { held.drop(run) }
     }
 
-    private func hold(_ run: Run) {
-        held.append(run)
-        heldLines.formUnion(run.lines)
-    }
+    private func runs(of node: NodeID) -> [HeldWrites.Run] { held.runs { $0.proxy.from == node } }
 
     /// Reserves room for the replies, and returns whether the run may start.
-    private func reserve(for run: Run, isOverdue: Bool = false) -> Bool {
+    private func reserve(for run: HeldWrites.Run, isOverdue: Bool = false) -> Bool {
         let (bytes, answers) = (replyBytes(of: run.batch), core.host.answers)
         guard bytes > 0, let tag = run.batch.items.last?.tag else { return true }
         let connection = run.proxy.connection(of: tag)
@@ -148,22 +117,19 @@ final class ForwardedWrites {
         return scale.add(request) { key in
             let (shard, group, _) = map.locate(Slot(key: key))
             return core.groups.shardMachine(of: group)?.storedValue(of: key, in: shard)
-                ?? .assumed(HeavyWrites.remoteValueBytes)
+                ?? .assumed(WriteWeights.remoteValueBytes)
         }
     }
 
-    private static func append(
-        _ items: ArraySlice<RequestBatch.Item>,
-        of batch: RequestBatch,
-        to other: inout RequestBatch
-    ) {
-        for item in items {
-            batch.withRequest(item) { other.append($0, like: item, tag: item.tag, joinsPrevious: item.joinsPrevious) }
-        }
-    }
-
-    private static func sendSignsOfLife(for runs: [Run]) {
+    private static func sendSignsOfLife(for runs: [HeldWrites.Run]) {
         var last: IncomingProxy?
         for run in runs where exchange(&last, with: run.proxy) !== run.proxy { run.proxy.sendSignOfLife() }
+    }
+}
+
+extension HeldWrites.Run {
+    fileprivate var proxy: IncomingProxy {
+        guard let proxy = sink as? IncomingProxy else { preconditionFailure("the run was not forwarded") }
+        return proxy
     }
 }

@@ -26,6 +26,7 @@ package final class Router: @unchecked Sendable {
     package let directReads = DirectReadCounters()
     package var slotLoad = SlotLoad()
     private(set) var proxies: OutgoingProxies
+    let writes = ClientWrites()
     /// Use this instead of `weak`.
     var weakSelf = WeakRouter()
     /// The sequence number to store in the next request's `Origin.arrival`.
@@ -61,7 +62,7 @@ package final class Router: @unchecked Sendable {
     }
 
     func route(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
-        if let memory, memory.writes.takes(copy batch, for: sink, memory, at: self) { return }
+        if writes.takes(copy batch, for: sink, at: self) { return }
         routeAdmitted(batch, to: sink)
     }
 
@@ -120,9 +121,6 @@ package final class Router: @unchecked Sendable {
 
     /// The deadline of a request that arrives now, in monotonic nanoseconds.
     var newDeadline: UInt64 { core.clock.monotonicNanoseconds + core.settings.group.requestTimeoutNanoseconds }
-
-    /// Whether some of these requests could have to wait for memory.
-    func mayDelay(_ batch: RequestBatch) -> Bool { memory?.writes.mayTake(batch, at: self) == true }
 
     /// Counts atomic multi-slot requests; if another node leads the group, that node counts them instead.
     func countMultiSlotRequests(in items: [RequestBatch.Item]) {
@@ -186,7 +184,7 @@ package final class Router: @unchecked Sendable {
             origin.fail(ServiceError(.notLeader, "node \(leader) leads this shard", leader: leader, slot: item.slot))
         case .sendBack: origin.fail(core.leaders.notLeaderError(of: id))
         case .awaitLeader, .awaitTurn, .awaitFormerLeader: parking.wait(bytes, item: item, origin: origin)
-        case .followEarlierWrites: parking.follow(bytes, item: item, origin: origin)
+        case .followEarlierWrites: writes.follow(bytes, item: item, origin: origin)
         case .awaitGroup, .awaitShard: parking.hold(bytes, item: item, origin: origin)
         case .refuseRetired: origin.fail(core.lifecycle.retirement ?? core.lifecycle.stoppingError)
         case .refuseNoReplica:
@@ -236,7 +234,7 @@ package final class Router: @unchecked Sendable {
 
     /// Whether no request is waiting for a retry or a timeout, in which case the router needs no timer ticks.
     package var isIdle: Bool {
-        parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0
+        parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0 && !writes.hasTimeouts
             && core.host.answers.isIdle
     }
 
@@ -244,6 +242,7 @@ package final class Router: @unchecked Sendable {
     package func expireRequests(at now: UInt64) {
         assert(core.home.isCurrentOrIdle)
         parking.expireParked(at: now)
+        writes.failFollowers(dueBy: now, at: self, with: core.leaders.unservedError(of:))
         parts.expire(at: now)
         for id in proxies.expired(at: now) { failProxied(id, because: "the leader did not answer in time") }
         releaseFollowing()
@@ -253,6 +252,7 @@ package final class Router: @unchecked Sendable {
     package func failWaiting(with error: ServiceError) {
         assert(core.home.isCurrentOrIdle)
         for cause in ParkedRequests.Cause.allCases { parking.failAll(cause, with: error) }
+        writes.failFollowers(dueBy: .max, at: self) { _ in error }
     }
 
     package func spannedSlots(_ group: GroupReplica, count: Int) {
@@ -267,11 +267,7 @@ package final class Router: @unchecked Sendable {
     /// They queue behind any writes that the former leader sent back.
     package func releaseFollowing() {
         assert(core.home.isCurrentOrIdle)
-        guard proxies.takeCaughtUp(), parking.parkedCount(.earlierWrites) > 0 else { return }
-        for request in parking.takeInOrder(.earlierWrites) {
-            request.bytes.withUnsafeBytes { route($0, item: request.item, origin: request.origin) }
-        }
-        core.turnEnd.ask()
+        if proxies.takeCaughtUp(), writes.hasTimeouts { writes.releaseFollowers(at: self) }
     }
 
     /// Retries the requests that wait for a leader.

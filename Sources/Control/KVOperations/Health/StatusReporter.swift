@@ -46,6 +46,9 @@ package final class StatusReporter: @unchecked Sendable {
             storage: storageCounters
         )
         status.isRemoved = core.lifecycle.isRemoved
+        if core.controller.state.cluster != nil {
+            (status.featureLevel, status.featureLevelMax) = (core.controller.state.featureLevel, core.settings.featureLevel)
+        }
         status.standbyNodes = core.cluster.sites.standby.ordered().map(\.description)
         status.silentStandbyNodes = core.cluster.silentStandbyNodes.ordered().map(\.description)
         status.disks = core.health.disks

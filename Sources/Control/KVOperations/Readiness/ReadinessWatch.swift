@@ -24,7 +24,7 @@ package final class ReadinessWatch: @unchecked Sendable {
 
     package var isReady: Bool {
         core.lifecycle.isFormed && !isBehind && !core.lifecycle.isStopping && aloneAmongOthers.isEmpty
-            && core.host.disk.failure == nil
+            && core.host.disk.failure == nil && !core.cluster.isBelowFloor
             && completeGroups.allSatisfy {
                 $0.stopReason == nil && $0.quarantine == nil && !core.cluster.isLeaderless($0)
             }

@@ -18,11 +18,11 @@ package final class MemoryGate: @unchecked Sendable {
     static let overheadBytes = 256
 
     let budget: ReplyBudget
-    let writes = HeavyWrites()
     package let forwarded: ForwardedReplies
     private let home: any Scheduler
     private let clock: any Clock
-    private let heldBytesMax: Int
+    /// The limit for the waiting reads, and also for the waiting writes.
+    let heldBytesMax: Int
     private var heldBytes = 0
     private var queue: MemoryQueue
     private var isTimerSet = false

@@ -46,7 +46,7 @@ package final class TurnRouter: @unchecked Sendable {
     // MARK: Writes
 
     private func routeWrites(of turn: TurnBatch) {
-        var mayDelay = router.mayDelay(turn.requests)
+        var mayDelay = router.writes.mayTake(turn.requests, at: router)
         var (routing, own) = (BatchRouting(router), RequestBatch())
         turn.requests.withContents { items, bytes in
             for sender in turn.senders where sender.writes {
@@ -57,7 +57,7 @@ package final class TurnRouter: @unchecked Sendable {
                     router.route(own, to: sender.sink)
                     // These writes may have been parked or may wait for memory, which changes the route of the next ones.
                     routing = BatchRouting(router)
-                    if router.memory?.writes.isEmpty == false { mayDelay = true }
+                    if !router.writes.isEmpty { mayDelay = true }
                 }
             }
         }

@@ -117,7 +117,7 @@ final class BusyScripts: Sendable {
 
     func acceptKills(through cluster: any ClusterService) {
         cluster.serve(Self.killService) { [self] question, _, reply in
-            guard let ticket = try? UInt64(decoding: question) else {
+            guard let ticket = try? ByteReader.decodeVarint(question) as UInt64 else {
                 return reply(.failure(ServiceError(.badRequest, "the ticket of a script cannot be decoded")))
             }
             state.withLock { $0.noteKilled(ticket) }
