@@ -36,6 +36,8 @@ package struct RESPSettings: Sendable {
     ///
     /// The coordinator needs three commits, and should save at least as many.
     package var pipelineWaitsMax: Int? = 6
+    /// Tests turn this off to exercise the ordinary paths, which the commands of a stopped sequence take.
+    package var sendsSequences = true
     /// The sentinel's state, if that is the listener's role.
     private(set) var sentinel: Sentinel?
     /// How many bytes of commands a client may queue.

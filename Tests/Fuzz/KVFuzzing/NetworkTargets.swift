@@ -101,6 +101,7 @@ enum NetworkTargets {
 
     private static func smallParser() -> RequestParser {
         var settings = RESPSettings(node: NodeID(1), softwareVersion: "0") { 0 }
+        settings.sendsSequences = false
         settings.inlineBytesMax = 64
         settings.argumentsMax = 64
         settings.commandBytesMax = 4096

@@ -30,7 +30,7 @@ enum StringTargets {
         let upload = UploadedValue.key(owner: 1, number: 2, in: Slot(key: key))
         let reference = UploadedValue.reference(to: upload, length: 9_000, checksum: 3)
         var batch = RequestBatch()
-        batch.strings = StringPolicy(rules, featureLevel: FeatureLevel.longStrings)
+        batch.strings = StringPolicy(rules)
         batch.strings?.uploadOwner = 1
         key.withUnsafeBytes { key in
             reference.withUnsafeBytes { batch.put(key, $0, tag: 0) }

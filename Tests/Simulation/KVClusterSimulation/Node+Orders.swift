@@ -42,7 +42,7 @@ extension Node {
     ) { control.administration.change(change, completion: completion) }
 
     package func finishUpgrade(completion: @escaping @Sendable (Result<Bool, ServiceError>) -> Void) {
-        control.administration.finishUpgrade(completion: completion)
+        control.levelKeeper.finishUpgrade(completion: completion)
     }
 
     package func stopNode(force: Bool, completion: @escaping @Sendable (ServiceError?) -> Void) {

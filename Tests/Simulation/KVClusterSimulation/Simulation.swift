@@ -22,7 +22,7 @@ package enum Simulation {
         if let scenario = options.etcdScenario { return try scenario.run(seed: seed, options) }
         if options.checksAtomicity { return try AtomicityRun(seed: seed, options).run() }
         if options.hasSites { return try SiteRun(seed: seed, options).run() }
-        if options.upgrades { return try CollectionUpgradeRun(seed: seed, options).run() }
+        if options.upgrades { return try UpgradeRun(seed: seed, options).run() }
         if options.faults.contains(.placement) { return try PlacementRun(seed: seed, options).run() }
         let plan = options.sessions ? SessionPlan(seed: seed, options) : nil
         return try SimulationRun(seed: seed, plan?.options(from: options) ?? options).run()

@@ -160,7 +160,7 @@ package struct SimulationOptions: Sendable {
     package var changes = false
     /// Whether clients overfill caches while an operator changes the eviction rules.
     package private(set) var eviction = false
-    /// Whether the run is a `CollectionUpgradeRun`, which has no random faults.
+    /// Whether the run is an `UpgradeRun`, which has no random faults.
     package var upgrades = false
     /// Whether the run is an `AtomicityRun`, which makes its own faults.
     package var checksAtomicity = false

@@ -104,7 +104,7 @@ struct KVSim: ParsableCommand {
     @Flag(help: "Run groups on two loops, and read blocks from the page cache. Combine it with any scenario.")
     var loops = false
 
-    @Flag(help: "Ask for collections while one member is too old for them, then upgrade that member.")
+    @Flag(help: "Upgrade a cluster of a low feature level node by node, while one member is down.")
     var upgrade = false
 
     @Flag(help: "Bring EXEC, MSET, DEL and MGET to the limits at which their parts could be separated.")

@@ -3,7 +3,7 @@ package import KVBase
 import KVCollections
 package import KVRequests
 package import KVService
-package import Synchronization
+import Synchronization
 
 /// A `KeyValueService` backed by a dictionary, which executes requests immediately under a lock.
 ///
@@ -32,7 +32,6 @@ package final class FakeService: KeyValueService {
         var runner: (any ProgramRunner)?
         var revision: UInt64 = 0
         var now: UInt64 = 1_700_000_000_000
-        var hasCoordinator = false
         var isHolding = false
         var held: [Held] = []
         var error: ServiceError?
@@ -61,9 +60,8 @@ package final class FakeService: KeyValueService {
     package let hub = MessageHub()
     package var messageHub: MessageHub? { hub }
     let state = Mutex(State())
-    // Scripts read the clock and the feature level while `state` is locked.
+    // Scripts read the clock while `state` is locked.
     private let clock = Atomic(State().now)
-    private let level = Atomic(FeatureLevel.installations)
     private let scanPositions: ScanPositions
     /// Simulates another node's scan cursors.
     ///
@@ -75,16 +73,11 @@ package final class FakeService: KeyValueService {
         scanPositions = ScanPositions(node: NodeID(1), capacity: scanPositionsMax, random: 0)
     }
 
-    /// Whether all members support feature level 14; the fake serves no sequences, so send no mixed pipelines then.
-    package let isUpgraded = Atomic(false)
-
     /// Sixteen shards, spread over the groups that `divide(among:)` has set up.
     package var shardLayout: ShardLayout {
         let groups = state.withLock { $0.leaders.count }
         var layout = ShardLayout()
         layout.isDivided = groups > 1
-        layout.hasCoordinator = state.withLock { $0.hasCoordinator }
-        layout.hasSequences = isUpgraded.load(ordering: .relaxed)
         layout.locate = { slot in
             let number = Int(slot.rawValue)
             return (ShardID(UInt32(number / 1_024)), GroupID(UInt32(1 + number * groups / Slot.count)))
@@ -129,8 +122,8 @@ package final class FakeService: KeyValueService {
     /// Makes `status` report one group for each of these leaders.
     ///
     /// The groups share the slots evenly.
-    package func divide(among leaders: [NodeID], hasCoordinator: Bool = false) {
-        state.withLock { ($0.leaders, $0.hasCoordinator) = (leaders, hasCoordinator) }
+    package func divide(among leaders: [NodeID]) {
+        state.withLock { $0.leaders = leaders }
     }
 
     /// Makes `status` report that exactly these peers are not connected.
@@ -142,12 +135,6 @@ package final class FakeService: KeyValueService {
     /// From now on the nodes announce these addresses for Redis clients.
     package func announce(_ address: @escaping @Sendable (UInt64) -> String) {
         state.withLock { $0.address = address }
-    }
-
-    /// The cluster's feature level; a write that needs a higher level raises it.
-    package var featureLevel: UInt8 {
-        get { level.load(ordering: .relaxed) }
-        set { level.store(newValue, ordering: .relaxed) }
     }
 
     package func setReady(_ isReady: Bool) {
@@ -197,7 +184,6 @@ package final class FakeService: KeyValueService {
     package func submit(_ batch: borrowing RequestBatch, to sink: any ReplySink) {
         let bytes = batch.bytes
         let items = batch.items
-        for item in items where item.isWrite { featureLevel = max(featureLevel, item.featureLevel) }
         let replies = state.withLock { state -> [Held] in
             state.batches += 1
             state.lastItems = items

@@ -8,6 +8,7 @@ package final class MemoryKeyspace: CollectionRows {
     package var pages: [PageKey: [UInt8]] = [:]
     package var context = CommandContext(time: 1_000_000)
     package var packedElementsMax: Int
+    /// If false, requests have the form in which releases below feature level 14 logged them.
     package var trimsInPlace = false
     /// The outcome of the last command.
     package private(set) var last: CommandOutcome?
@@ -35,9 +36,10 @@ package final class MemoryKeyspace: CollectionRows {
     @discardableResult
     package func run(_ command: CollectionCommand, _ arguments: [[UInt8]]) throws -> CollectionResult {
         var batch = RequestBatch()
-        batch.trimsInPlace = trimsInPlace
         batch.collection(command, arguments, tag: 0, seed: context.secret, packedElementsMax: packedElementsMax)
-        var outcome = try batch.bytes.withUnsafeBytes { bytes in
+        var encoded = batch.bytes
+        if !trimsInPlace { encoded[1] &= ~RequestFlags.trimsInPlace.rawValue }
+        var outcome = try encoded.withUnsafeBytes { bytes in
             let request = try Request(bytes)
             guard case .collection(let collection) = request.body else { preconditionFailure("another request") }
             return try CollectionEngine.run(collection, in: request.slot, on: self, context)

@@ -63,7 +63,6 @@ struct GuardedCluster {
             var settings = NodeSettings(node: member.id, members: members, dataDirectory: "data")
             // A run would carry applied entries across the start or the end of the count.
             settings.group.followersApplyInRuns = false
-            settings.foundingFeatureLevel = settings.featureLevel
             // 4 MiB is small enough to prepare quickly, and large enough for all writes of a scenario.
             settings.logSegmentBytes = 4 << 20
             settings.checkedBytesPerSecond = 0

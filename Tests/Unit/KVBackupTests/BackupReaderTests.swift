@@ -266,7 +266,7 @@ private final class SiftingSupply: BackupSupply, Sendable {
         try outline.replace(BackupManifest.fileName, with: whole.contents(of: BackupManifest.fileName))
         guard var index = try whole.logIndex() else { return }
         index.files = try sift(.outline, into: outline)
-        try outline.replaceLogIndex(index, of: whole.manifest())
+        try outline.replaceLogIndex(index)
     }
 
     func portion(of group: UInt32, _ sieve: LogSieve) throws -> any BackupPortion {

@@ -53,10 +53,10 @@ struct EtcdBackupTests {
         log(.step(put("b", "2")))
         try restore(until: .time(first.time))
         #expect(try rows().contains("state: revision 100000 compacted 100000 keys 1 leases 0"))
-        let levels = try [first.time - 1, first.time].map {
-            try RestorePoint(script.folder, script.folder.manifest(), at: .time($0)).featureLevel
+        let hasEtcd = try [first.time - 1, first.time].map {
+            try RestorePoint(script.folder, script.folder.manifest(), at: .time($0)).hasEtcd
         }
-        #expect(levels == [0, 12])
+        #expect(hasEtcd == [false, true])
     }
 
     @Test func `a keyspace stays with the lower half of a replayed split`() throws {

@@ -24,7 +24,7 @@ struct LongStringBackupTests {
     private func log(_ build: (inout RequestBatch) throws -> Void) throws -> Entry {
         var (batch, builder) = (RequestBatch(), EntryBuilder())
         let rules = StringRules(pageSize: try #require(StringPageSize(shift: 4)))
-        batch.strings = StringPolicy(rules, featureLevel: FeatureLevel.longStrings)
+        batch.strings = StringPolicy(rules)
         batch.strings?.uploadOwner = 7
         try build(&batch)
         for item in batch.items { builder.append(item, of: batch, shard: ShardID(0), epoch: Epoch(1)) }
@@ -53,38 +53,21 @@ struct LongStringBackupTests {
         return (bytes.split(separator: 10).map { String(decoding: $0, as: UTF8.self) }, result)
     }
 
-    @Test func `a restore needs level 13 from the first write to a long string on`() throws {
+    @Test func `a restore flags the shard of a long string`() throws {
         script.put(20, epoch: 1, in: 1)
-        let first = try logBit(inByte: 40)
+        try logBit(inByte: 40)
         try restore()
-        let levels = try [first.time - 1, first.time].map {
-            try RestorePoint(script.folder, script.folder.manifest(), at: .time($0)).featureLevel
-        }
-        #expect(levels == [0, 13])
         #expect(try script.saved.marks(in: "/new1").map { $0.flags.contains(.holdsLongStrings) } == [true, false])
         #expect(try script.folder.logIndex()?.format == 4)
     }
 
-    @Test func `format 6 keeps older releases out, and still tells of an etcd keyspace`() throws {
+    @Test func `a manifest has the format of release 1.1.0, and still tells of an etcd keyspace`() throws {
         var manifest = try script.folder.manifest()
         for etcd in [true, false] {
-            manifest.setFormat(atLeast: 3, etcd: etcd, longStrings: true, extendedTables: false)
-            let bytes = try manifest.encoded()
-            let decoded = try BackupManifest(decoding: bytes, "m")
-            #expect(decoded.format == 6 && decoded.hasLongStrings && decoded.hasEtcd == etcd)
-            let error = #expect(throws: BackupError.self) {
-                let _: BackupManifest = try ChecksummedJSON.decode(bytes, formatMax: 5, "m")
-            }
-            #expect(error?.kind == .usage)
+            manifest.includesEtcd = etcd ? true : nil
+            let decoded = try BackupManifest(decoding: try manifest.encoded(), "m")
+            #expect(decoded.format == 7 && decoded.hasEtcd == etcd)
         }
-    }
-
-    @Test func `the marker of an outline counts as such a write, and a plain put does not`() {
-        var batch = RequestBatch()
-        batch.put(Self.key, bytes: [1])
-        #expect(
-            [LongStringWrite.marker, batch.bytes].map { $0.withUnsafeBytes(LongStringWrite.mayBe) } == [true, false]
-        )
     }
 
     @Test func `the reader of an undo gets the whole string, with its zeros`() throws {

@@ -45,7 +45,7 @@ struct RDBExportTests {
 
     @Test func `a string in pages is exported with its zeros, and an upload is not exported`() throws {
         var batch = RequestBatch()
-        batch.strings = StringPolicy(StringRules(), featureLevel: FeatureLevel.longStrings)
+        batch.strings = StringPolicy(StringRules())
         let offset = 1 << 20 + 5
         for key in [[0x62], UploadedValue.key(owner: 1, number: 1, in: Slot(key: [0x62]))] {
             batch.collection(.setbit, [key, Array("\(8 * offset)".utf8), [0x31]], tag: 0)

@@ -12,11 +12,7 @@ private let limits = RequestLimits(valueBytesMax: 50_000, pageSize: StringPageSi
 /// 23,890 bytes, in which a missing or repeated part shows.
 private let long = (0..<5_000).map { "\($0)," }.joined()
 
-private func makeService() -> FakeService {
-    let service = FakeService(limits: limits)
-    service.featureLevel = FeatureLevel.longStrings
-    return service
-}
+private func makeService() -> FakeService { FakeService(limits: limits) }
 
 /// A service with `long` in the key a, and "short" in b.
 private func makeServiceWithStrings() async -> FakeService {
@@ -33,10 +29,7 @@ private func makeServiceWithStrings() async -> FakeService {
 }
 
 private func run(_ body: @escaping @Sendable (HTTPHarness) async throws -> Void) async throws {
-    try await HTTPHarness.run(limits: limits) { http in
-        http.service.featureLevel = FeatureLevel.longStrings
-        try await body(http)
-    }
+    try await HTTPHarness.run(limits: limits, body)
 }
 
 @Suite(.timeLimit(.minutes(5))) struct LongStringTests {

@@ -35,14 +35,10 @@ import Testing
         #expect(cluster.replicaCounts == [3, 3, 3, 3])
     }
 
-    @Test func `the question omits the costs, and names the old limit only while a member is too old`() throws {
-        var situation = try grownAfterTransaction(.ask).situation
+    @Test func `the question omits the costs`() throws {
+        let situation = try grownAfterTransaction(.ask).situation
         let question = try #require(situation.noteOnDividing)
-        #expect(!question.contains(DividingCosts.text) && !question.contains("Upgrade"))
-        situation.oldNodes = [NodeID(2)]
-        #expect(situation.noteOnDividing?.contains("Upgrade node 2 first") == true)
-        situation.settings.divide = .auto
-        #expect(situation.noteOnDividing?.hasPrefix("Upgrade node 2 first") == true)
+        #expect(!question.contains(DividingCosts.text) )
     }
 
     @Test func `a request over several slots counts for a week`() throws {

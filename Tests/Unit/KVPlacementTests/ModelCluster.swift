@@ -44,7 +44,6 @@ struct ModelCluster {
     var cleaningCycles = 2
     /// The cycles left for each shard that is being cleaned.
     var cleaning: [ShardID: Int] = [:]
-    var refusalOfSplitLevel: String?
     var leaders: [GroupID: NodeID] = [:]
     var followsHandovers = true
     /// In each cycle, a pending change finishes with a probability of 1 in `slowness`.
@@ -74,7 +73,7 @@ struct ModelCluster {
         let founders = Dictionary(uniqueKeysWithValues: ids.map { (ReplicaID($0.rawValue), $0) })
         var plan = ControllerCommand.Plan(
             cluster: ClusterID(high: 1, low: 1),
-            featureLevel: PlacementPolicy.featureLevel,
+            featureLevel: FeatureLevel.floor,
             nodes: Dictionary(uniqueKeysWithValues: ids.map { ($0, [:]) }),
             groups: [.controller: founders, GroupID(1): founders],
             shardMap: try ShardMap(shardCount: shards, group: GroupID(1))
@@ -105,7 +104,6 @@ struct ModelCluster {
         situation.now = now
         situation.wallMilliseconds = 1_700_000_000_000 + now / 1_000_000
         situation.plantedBugs = plantedBugs
-        situation.refusalOfSplitLevel = refusalOfSplitLevel
         return situation
     }
 

@@ -26,7 +26,7 @@ import Testing
             cluster.add(String(zone))
             cluster.settle()
         }
-        #expect(cluster.shardBytes.count == 16 && cluster.state.featureLevel < FeatureLevel.splits)
+        #expect(cluster.shardBytes.count == 16 )
     }
 
     @Test(arguments: ["---", "abc"], [(0, 1_024), (3, 1_024), (20, gibibyte), (0, gibibyte)] as [(Int, UInt64)])
@@ -75,18 +75,6 @@ import Testing
         if variant == 3 { try cluster.order(.pause) }
         cluster.cycle()
         #expect(cluster.last.commands.isEmpty)
-    }
-
-    @Test func `an old member blocks the splits, but not the balancing`() throws {
-        var cluster = try cluster(nodes: 6)
-        cluster.refusalOfSplitLevel = "node 2 is too old"
-        cluster.add("-")
-        cluster.settle()
-        #expect(cluster.status.waiting.contains { $0.isBlocked && $0.text.hasSuffix("node 2 is too old") })
-        #expect(cluster.splitCount == 0 && cluster.replicaCounts[6] == 6)
-        cluster.refusalOfSplitLevel = nil
-        cluster.settle()
-        #expect(cluster.splitCount > 0 && cluster.state.featureLevel == FeatureLevel.splits)
     }
 
     @Test func `a node cleans one split at a time, and the halves stay until they are clean`() throws {

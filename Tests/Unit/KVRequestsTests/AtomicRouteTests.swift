@@ -42,10 +42,4 @@ struct AtomicRouteTests {
     @Test func `reads alone need no trial`() {
         #expect(route((.lrange, "{a}k 0 -1"), then: "{a}n", writes: false) == .transaction)
     }
-
-    @Test func `a leader without an executor gets the transaction as it is`() {
-        var layout = ShardLayout()
-        layout.hasLeaderExecutor = false
-        #expect(route((.lrange, "{a}k 0 -1"), then: "{a}n", in: layout) == .transaction)
-    }
 }

@@ -60,28 +60,4 @@ struct JoinedRequestTests {
         let found = outcome(batch([Array(repeating: 0, count: count)]))
         #expect(found.refused.count == count)
     }
-
-    /// An EXEC on these keys, as nodes of earlier releases send it.
-    private func transaction(_ keys: [String]) -> RequestBatch {
-        var batch = RequestBatch()
-        for (index, key) in keys.enumerated() {
-            Array(key.utf8).withUnsafeBytes { batch.increment($0, by: 1, tag: 0) }
-            _ = batch.joinAsTransaction(from: index, tag: UInt64(5 + index))
-        }
-        batch.joinLast(keys.count)
-        return batch
-    }
-
-    @Test func `a transaction whose slots are not at home together is taken out; an MSET stays`() {
-        let lone = Slot(key: Array("a".utf8))
-        let home = { (slot: Slot) -> ShardID? in ShardID(slot == lone ? 1 : 2) }
-        var refused: [UInt64] = []
-        let divided = transaction(["a", "b", "c"])
-        #expect(divided.withoutDivided(home, refuse: { refused.append($0) })?.items.isEmpty == true)
-        #expect(refused == [5, 6, 7])
-        for whole in [transaction(["b", "c"]), transaction(["a"]), batch([[1, 1, 1]])] {
-            #expect(whole.withoutDivided(home, refuse: { refused.append($0) }) == nil)
-        }
-        #expect(refused.count == 3)
-    }
 }

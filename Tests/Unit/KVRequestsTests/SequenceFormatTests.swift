@@ -26,11 +26,11 @@ struct SequenceFormatTests {
         }
     }
 
-    @Test func `a sequence has the documented bytes, and needs no feature level`() {
+    @Test func `a sequence has the documented bytes`() {
         let batch = joined(reads("foo"), reads(""))
         let expected: [UInt8] = [45, 0, 0x96, 0x2f, 0, 8, 1, 0, 0x96, 0x2f, 3, 0x66, 0x6f, 0x6f, 5, 1, 0, 0, 0, 0]
         #expect(batch.bytes == expected)
-        #expect(batch.items.count == 1 && batch.featureLevel == 0)
+        #expect(batch.items.count == 1 )
     }
 
     @Test(arguments: [false, true])

@@ -7,27 +7,25 @@ import Testing
     private static let rules = StringRules(bytesMax: 32 << 20)
 
     private func batch(
-        level: UInt8 = FeatureLevel.longStrings,
         owner: UInt64 = 0,
         _ fill: (inout RequestBatch, UnsafeRawBufferPointer) -> Void
     ) -> RequestBatch {
         var batch = RequestBatch()
-        batch.strings = StringPolicy(Self.rules, featureLevel: level)
+        batch.strings = StringPolicy(Self.rules)
         batch.strings?.uploadOwner = owner
         Self.key.withUnsafeBytes { fill(&batch, $0) }
         return batch
     }
 
-    private func put(_ value: [UInt8], level: UInt8 = FeatureLevel.longStrings, owner: UInt64 = 0) -> RequestBatch {
-        batch(level: level, owner: owner) { batch, key in value.withUnsafeBytes { batch.put(key, $0, tag: 0) } }
+    private func put(_ value: [UInt8], owner: UInt64 = 0) -> RequestBatch {
+        batch( owner: owner) { batch, key in value.withUnsafeBytes { batch.put(key, $0, tag: 0) } }
     }
 
     private func command(
         _ command: CollectionCommand,
-        _ line: String,
-        level: UInt8 = FeatureLevel.longStrings
+        _ line: String
     ) -> RequestBatch {
-        batch(level: level) { batch, _ in
+        batch { batch, _ in
             batch.collection(command, line.utf8.split(separator: 32).map(Array.init), tag: 0)
         }
     }
@@ -41,14 +39,13 @@ import Testing
         return UploadedValue.reference(to: key, length: 5 << 20, checksum: 9)
     }
 
-    @Test func `the rules are the last six bytes, and need the feature level`() throws {
+    @Test func `the rules are the last six bytes`() throws {
         let append = batch { $0.append($1, $1, tag: 0) }
         #expect(append.bytes[1] == 8 && append.bytes.suffix(10) == [3, 0x6b, 0x65, 0x79, 0, 0, 0, 2, 0, 13])
-        #expect(append.featureLevel == 13)
         try append.bytes.withUnsafeBytes {
             let request = try Request($0)
             #expect(
-                request.strings == Self.rules && request.value.map(Array.init) == Self.key && request.featureLevel == 13
+                request.strings == Self.rules && request.value.map(Array.init) == Self.key 
             )
         }
     }
@@ -66,18 +63,6 @@ import Testing
     @Test func `a put has rules only above 1 MiB`() throws {
         #expect(try flags(put([UInt8](repeating: 1, count: 1 << 20))) == [])
         #expect(try flags(put([UInt8](repeating: 1, count: 1 << 20 + 1))) == .paged)
-    }
-
-    @Test func `before the feature level, only a write that needs pages has rules`() throws {
-        #expect(try flags(put([UInt8](repeating: 1, count: 16 << 20), level: 12)) == [])
-        #expect(try flags(put([UInt8](repeating: 1, count: 16 << 20 + 1), level: 12)) == .paged)
-        #expect(try flags(command(.setbit, "key 134217727 1", level: 12)) == [])
-        #expect(try flags(command(.setbit, "key 134217728 1", level: 12)) == .paged)
-        #expect(try flags(command(.bitfield, "key SET u8 #16777215 1 GET u8 #99999999", level: 12)) == [])
-        #expect(try flags(command(.bitfield, "key SET u8 134217721 1", level: 12)) == .paged)
-        #expect(try flags(batch(level: 12) { $0.setRange($1, at: 16 << 20 - 3, $1, tag: 0) }) == [])
-        #expect(try flags(batch(level: 12) { $0.setRange($1, at: 16 << 20 - 2, $1, tag: 0) }) == .paged)
-        #expect(try flags(batch(level: 12) { $0.get($1, tag: 0, inParts: true) }) == [])
     }
 
     @Test(arguments: [CollectionCommand.setbit, .load])

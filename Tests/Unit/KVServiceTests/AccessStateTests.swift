@@ -67,7 +67,7 @@ import Testing
         let name = "system:etcd-client"
         let add = AccessCommand.addUser(name, isAdministrator: false, passwordHash: "", grants: [])
         for command in [add, .setUsers([UserEdit("a", []), UserEdit(name, [])], isLoginDemanded: false)] {
-            #expect(command.requiredFeature?.level == 13 && state(command).users[name] != nil)
+            #expect(command.requiredLevel == 13 && state(command).users[name] != nil)
         }
     }
 

@@ -17,9 +17,9 @@ import Testing
         #expect(try command.encoded.withUnsafeBytes { try AccessCommand($0) } == command)
         #expect(access.apply(command) == .applied)
         #expect(access.encoded == [3, 0, 2, 1, 1, 98, 0, 1, 104, 1, 0, 0, 0, 1])
-        #expect(try access.featureLevel == FeatureLevel.operations && decoded(access) == access)
+        #expect(try  decoded(access) == access)
         #expect(access.apply(.allowBackups("b", false)) == .applied)
-        #expect(access.encoded.first == 1 && access.featureLevel == 0)
+        #expect(access.encoded.first == 1 )
     }
 
     @Test(arguments: [("+@read", true), ("-@all", true), ("resetpass", true), ("off", true), ("reset", false)])
@@ -42,14 +42,11 @@ import Testing
         #expect(next.encoded.isEmpty && next.names(changedSince: settings) == ["a"])
     }
 
-    @Test func `the state needs the level of its newest part, and any damage is noticed`() throws {
+    @Test func `any damage to the state is noticed`() throws {
         var state = SavedClusterState()
         state.access = access
-        #expect(state.featureLevel == 0)
         state.eviction[.general] = EvictionRule(.allKeysLRU, bytesMax: 1 << 30)
-        #expect(state.featureLevel == FeatureLevel.installations)
         state.settings = [1, 1, 97, 1, 49, 1]
-        #expect(state.featureLevel == FeatureLevel.operations)
 
         let bytes = state.encoded
         #expect(try SavedClusterState(decoding: bytes) == state)

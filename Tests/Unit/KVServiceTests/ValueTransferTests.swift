@@ -15,7 +15,6 @@ private final class SteppedService: KeyValueService {
 
     /// With pages of 16 bytes, a part of an upload has 512 bytes.
     let requestLimits = RequestLimits(pageSize: StringPageSize(shift: 4) ?? .standard)
-    let featureLevel = FeatureLevel.longStrings
     private let state = Mutex(State())
 
     var timer: ServiceTimer {

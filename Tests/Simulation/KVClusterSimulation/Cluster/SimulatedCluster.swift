@@ -160,10 +160,6 @@ final class SimulatedCluster: @unchecked Sendable {
         settings.group.asksQuickestForReads = options.usesLoops
         settings.group.overlapsReadRounds = options.usesLoops || options.sessions
         (settings.etcdLimits.fragmentBytes, settings.etcdLimits.unreadBytesMax) = (200, 512)
-        let needsLevel = options.collections || options.changes || options.eviction || options.splits || options.etcd
-        if options.faults.contains(.moves), !needsLevel { settings.featureLevel = 2 }
-        // Start at the etcd level, because raising the level needs every member and a wiped member never confirms.
-        if options.etcd, options.faults.contains(.wipe) { settings.usualFeatureLevel = UInt32(FeatureLevel.etcd) }
         if options.transactions {
             (settings.group.atomicLimits.entryBytesMax, settings.group.atomicLimits.partBytes) = (600, 100)
         }
@@ -342,10 +338,6 @@ final class SimulatedCluster: @unchecked Sendable {
                 environment: environment,
                 log: logger(of: host)
             )
-            // Most runs stay at a low feature level. The seeds that expose planted bugs were recorded without this.
-            if options.bugs.isEmpty, settings.featureLevel >= FeatureLevel.extendedTables {
-                node.hostedReplica(of: .controller)?.tablets.first?.tablet.options.shared.writesExtendedTables = true
-            }
             let apply = onApply
             node.onApply = { [weak self, rounds, evictions, etcd] group, entry, payload in
                 apply(host.id, group, entry)

@@ -10,7 +10,7 @@ struct UnmodelledCommands {
     /// The hash tag shared by all keys of a request; if nil, each key gets a random tag.
     private let hashTag: String?
 
-    /// `spansSlots` also enables stream commands, because both features need feature level 5.
+    /// `spansSlots` also enables stream commands.
     init(_ random: SeededRandomness, spansSlots: Bool = false) {
         self.random = random
         types = [.hash, .list, .set, .sortedSet] + (spansSlots ? [.stream] : [])

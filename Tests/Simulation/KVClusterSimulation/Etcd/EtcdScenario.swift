@@ -2,7 +2,7 @@
 ///
 /// The method of `EtcdStage` with the scenario's name describes it.
 package enum EtcdScenario: String, CaseIterable, Sendable {
-    case transactions, watches, collection, leases, failover, travel, recovery, upgrade, retention
+    case transactions, watches, collection, leases, failover, travel, recovery,  retention
     case recoveryWhileFrozen = "recovery-while-frozen"
     case recoveryBeforeAdoption = "recovery-before-adoption"
     case recoveryBeforeUse = "recovery-before-use"
@@ -24,7 +24,6 @@ package enum EtcdScenario: String, CaseIterable, Sendable {
         case .recoveryWhileFrozen: try stage.recoveryWhileFrozen()
         case .recoveryBeforeAdoption: try stage.recoveryBeforeAdoption()
         case .recoveryBeforeUse: try stage.recoveryBeforeUse()
-        case .upgrade: try stage.upgrade()
         case .retention: try stage.retention()
         case .laggingReplica: try stage.laggingReplica()
         case .stalledClients: try stage.stalledClients()

@@ -27,7 +27,6 @@ struct EtcdStage {
         let placed = try ScriptedCluster(seed: seed, options) {
             ($0.shardCount, $0.sleepingGroupsMin, $0.placement.divide) = (2, 1, .never)
             if options.nodes == 3 { $0.placement.replicas = .all }
-            if scenario == .upgrade, $0.node == NodeID(2) { $0.featureLevel = UInt32(FeatureLevel.etcd) - 1 }
             if scenario == .retention { $0.etcdRetentionNanoseconds = 2_000_000_000 }
         }
         if options.nodes > 3 {
@@ -243,26 +242,6 @@ struct EtcdStage {
         for host in placed.cluster.hosts { host.clock.wallOffsetMilliseconds += 100_000_000_000 }
         placed.deafen(survivor, to: group, for: .seconds(2))
         try recover(group, after: call(.step(.set("a"))).revision)
-    }
-
-    /// Node 2 is too old for keyspaces, so writes fail until it is upgraded.
-    func upgrade() throws {
-        let (new, old) = (NodeID(1), NodeID(2))
-        try placed.run(for: .milliseconds(50))
-        let outcome = try attempt(.step(.set("a")), at: new)
-        guard case .failure(.failed(let error)) = outcome, error.message.contains("node 2"), ledger.model.revision == 1
-        else {
-            throw SimulationViolation("writes wait for the feature level", "\(outcome)")
-        }
-        placed.configure(old) { $0.featureLevel = UInt32(FeatureLevel.etcd) }
-        placed.cluster.restart(placed.cluster.host(old))
-        try placed.run(for: .seconds(2))
-        try call(.step(.list()), at: new)
-        let levelAfterRead = placed.state.featureLevel
-        for id in placed.running { try call(.step(.set("a")), at: id) }
-        guard levelAfterRead < FeatureLevel.etcd, placed.state.featureLevel >= FeatureLevel.etcd else {
-            throw SimulationViolation("the first write raises the feature level", "it was \(levelAfterRead) before")
-        }
     }
 
     /// The leader compacts a revision two seconds after it was replaced.

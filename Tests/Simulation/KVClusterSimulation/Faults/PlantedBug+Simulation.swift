@@ -86,7 +86,6 @@ extension PlantedBug {
         switch self {
         case .rollbackKeepsPages, .collectorOverlooksRename, .releasesExecutorEarly, .decidesConditionsAtApply:
             options.collections = true
-        case .logsCollectionsEarly: (options.collections, options.upgrades) = (true, true)
         case .joinsFullEntry, .partsWaitApart, .readsKeysApart: options.checksAtomicity = true
         case .proposesRoundInLaterTerm, .popsWithoutClaim, .retryPopsSecondKey, .pushWakesNobody:
             options.useApplications()

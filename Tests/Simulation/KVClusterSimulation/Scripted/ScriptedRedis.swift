@@ -48,7 +48,6 @@ final class ScriptedRedis {
         placed = try ScriptedCluster(seed: 1, options) { settings in
             settings.shardCount = 4
             settings.placement.replicas = .all
-            settings.foundingFeatureLevel = PeerProtocol.featureLevel
             settings.group.overlapsReadRounds = true
             // The simulator's tiny sizes would add round trips.
             settings.group.entryBytesMax = 64 << 10

@@ -11,7 +11,6 @@ enum SessionCount: String, CaseIterable {
     case readAfterMessage = "reads of the write before a message"
     case keyCount = "key counts"
     case flush = "flushes of databases"
-    case lowLevelFlush = "flushes below feature level 5"
     case otherDatabase = "requests in database 1"
     case unknownOutcome = "requests with an unknown outcome"
     case lostSequenceAnswer = "sequences whose answer was lost"

@@ -12,8 +12,8 @@ import KVSimulation
 /// Each limit is shrunk in only some of the seeds, so that every combination of rare paths occurs in some run.
 struct SessionPlan: Sendable {
     private let seed: UInt64
-    /// Whether the clients use only what a new cluster offers, so that its feature level stays low.
-    let staysAtLowLevel: Bool
+    /// Whether the clients use only strings and counters of one group, so that their writes bypass the leader executor.
+    let usesPlainKeys: Bool
     /// Whether the shards are in three groups before the clients start.
     let isDivided: Bool
     let movesShards: Bool
@@ -43,10 +43,10 @@ struct SessionPlan: Sendable {
         self.focus = focus
         self.seed = random.next()
         pageSize = hasLongStrings ? StringPageSize(shift: random.chance(0.85) || options.limits ? 4 : 6) : nil
-        staysAtLowLevel = !hasLongStrings && focus?.favourite == nil && random.chance(0.15)
-        isDivided = !staysAtLowLevel && random.chance(0.35) || focus?.needsGroups == true
+        usesPlainKeys = !hasLongStrings && focus?.favourite == nil && random.chance(0.15)
+        isDivided = !usesPlainKeys && random.chance(0.35) || focus?.needsGroups == true
         movesShards = random.chance(isDivided ? 0.35 : 0.12) || focus?.limit == .parkedRequests
-        splitsShards = !staysAtLowLevel && random.chance(0.2)
+        splitsShards = !usesPlainKeys && random.chance(0.2)
         // A fault excuses most refusals.
         hasFaults = random.chance(options.limits ? 0.2 : 0.7)
         let delaysReads = !options.limits && !hasLongStrings && seed.isMultiple(of: 10)
@@ -54,12 +54,12 @@ struct SessionPlan: Sendable {
         compacts = random.chance(0.4) || delaysReads
         hasOwnLoop = random.chance(0.5)
         packedElementsMax = random.chance(0.6) ? 1 + random.below(4) : nil
-        let usualKinds = staysAtLowLevel ? [.string, .counter] : [.string, .set] + SessionKeys.Kind.allCases
+        let usualKinds = usesPlainKeys ? [.string, .counter] : [.string, .set] + SessionKeys.Kind.allCases
         let kinds = focus?.keyKind.map { [$0] } ?? usualKinds
         keys = SessionKeys(
             random,
             kinds: hasLongStrings ? Array(repeating: .string, count: 7) + [.hash] : kinds,
-            databaseCount: !staysAtLowLevel && random.chance(0.3) ? 2 : 1
+            databaseCount: !usesPlainKeys && random.chance(0.3) ? 2 : 1
         )
         expiringKey = options.limits && random.chance(0.4) ? 0 : nil
         limits = focus.map { LimitPlan(random, focus: $0.limit, hasLongStrings: hasLongStrings) } ?? LimitPlan()
@@ -95,9 +95,6 @@ struct SessionPlan: Sendable {
     func shrink(_ settings: inout NodeSettings) {
         let random = SeededRandomness(seed: seed)
         func size(_ bytes: Int...) -> Int { bytes[random.below(bytes.count)] }
-        settings.featureLevel = PeerProtocol.featureLevel
-        // In the other runs, the level rises when the clients first use a feature.
-        if !staysAtLowLevel, random.chance(0.7) { settings.usualFeatureLevel = PeerProtocol.featureLevel }
         if !isDivided, !movesShards, random.chance(0.3) {
             (settings.placement.replicas, settings.placement.divide) = (.three, .never)
         }
@@ -125,18 +122,14 @@ struct SessionPlan: Sendable {
         if random.chance(0.7) { settings.replyBytesMax = size(8 << 10, 24 << 10, 64 << 10, 16 << 20) }
         if random.chance(0.15) { settings.group.readBytesMax = 1 << 10 }
         if random.chance(0.15) { settings.group.applyBytesMax = 200 }
-        if delaysReads {
-            settings.featureLevel = UInt32(FeatureLevel.sequences) - 1
-            settings.usualFeatureLevel = min(settings.usualFeatureLevel, settings.featureLevel)
-            (settings.blockCacheBytes, settings.replyBytesMax) = (0, 8 << 10)
-        }
+        if delaysReads { (settings.blockCacheBytes, settings.replyBytesMax) = (0, 8 << 10) }
         guard let pageSize else { return }
         settings.tablet.homeWorkBytesMax = 1 << 10
         settings.limits = RequestLimits(pageSize: pageSize)
-        settings.usualFeatureLevel = PeerProtocol.featureLevel
     }
 
     func shrink(_ settings: inout RESPSettings) {
+        settings.sendsSequences = !delaysReads
         // The clients' pipelines are short.
         if !seed.isMultiple(of: 3) { settings.pipelineWaitsMax = 2 }
         // Their commands have few keys, so these would never wait for a turn.

@@ -27,7 +27,7 @@ final class SessionWorkload: @unchecked Sendable {
         cluster.network.reportsLossFirst = true
         let clientCount = plan.focus?.favourite != nil ? 5 : 2 + stage.random.below(4)
         clients = (0..<clientCount).map { _ in SessionClient(stage) }
-        subscriber = plan.staysAtLowLevel ? nil : SessionSubscriber(stage)
+        subscriber = plan.usesPlainKeys ? nil : SessionSubscriber(stage)
         cluster.onReplicaApplied = { [unowned self] host, replica in
             if let difference = marks.compare(replica, on: host.id) { stage.report(.applied, difference) }
         }
@@ -217,9 +217,7 @@ final class SessionWorkload: @unchecked Sendable {
         switch request {
         case .transaction: stage.count(reply == .null ? .watchFailed : .transaction)
         case .step(.script): stage.count(reply.errorLine == nil ? .script : .scriptFailed)
-        case .step(.command(let command)) where command.verb == .flushdb:
-            let level = stage.cluster.live.first?.node?.clusterFeatureLevel ?? .max
-            stage.count(level < FeatureLevel.applications ? .lowLevelFlush : .flush)
+        case .step(.command(let command)) where command.verb == .flushdb: stage.count(.flush)
         case .step(.command(let command)) where command.verb == .pexpire && reply == .integer(1): stage.count(.expiry)
         case .step(.command(let command)) where command.verb == .dbsize: stage.count(.keyCount)
         case .step(.command(let command)) where command.verb.isBlocking && reply != .null: stage.count(.blockingPop)

@@ -179,7 +179,6 @@ struct LockRaces {
     }
 
     private func putExpiring(_ key: String, milliseconds: UInt64) throws {
-        // The first job is slow, because it raises the feature level.
         try clients.ask(clients.appending(to: stage.b, stage.c))
         try clients.ask(.put(key, .none, .after(milliseconds: milliseconds)))
     }

@@ -77,33 +77,6 @@ struct OutageRaces {
         try clients.requireRefusal(of: refused, fits)
     }
 
-    /// The nodes are upgraded one by one from feature level 7; jobs are refused until the last node is.
-    func rollingUpgrade() throws {
-        func sendToLeader() -> RaceClients.Call {
-            let element = 100 + Int(placed.world.now / 1_000)
-            var batch = RequestBatch([.append(stage.a, element.element), .append(stage.b, (element + 1).element)])
-            batch.joinAcrossSlots(from: 0, tag: 0)
-            return clients.send(batch, as: [.append(stage.a, element), .append(stage.b, element + 1)])
-        }
-        for node in placed.running {
-            try clients.requireRefusal(of: sendToLeader(), \.isApart)
-            try clients.ask(clients.appending(to: stage.a))
-            placed.crash(node)
-            if node == NodeID(3) {
-                // The upgraded nodes must not raise the level while the old node is merely down.
-                clients.node = NodeID(1)
-                try placed.run(for: .milliseconds(500))
-                try clients.requireRefusal(of: sendToLeader()) { $0.code != .unknownOutcome }
-            }
-            placed.configure(node) { $0.featureLevel = 8 }
-            placed.start(node)
-            try placed.run(for: .milliseconds(700))
-        }
-        try RoundInvariant.coverage.require(placed.state.featureLevel == 7, "the level has risen without a job")
-        try clients.reply(to: sendToLeader())
-        try RoundInvariant.coverage.require(placed.state.featureLevel == 8, "a job has run below level 8")
-    }
-
     // MARK: Recovery
 
     /// A participant is recovered from a replica that has only the first of a committed round's two locks.

@@ -36,12 +36,10 @@ package enum TransactionRace: String, CaseIterable, Sendable {
     case lostMajority = "lost-majority"
     case recoveredParticipant = "recovered-participant"
     case recoveredCoordinator = "recovered-coordinator"
-    case rollingUpgrade = "rolling-upgrade"
 
     func run(seed: UInt64, _ options: SimulationOptions) throws -> SimulationTotals {
         let separatesGroups = [.lostSecondLock, .fullDisk, .recoveredParticipant, .recoveredCoordinator].contains(self)
         let stage = try TransactionStage(seed: seed, options, separatesGroups: separatesGroups) { settings in
-            if self == .rollingUpgrade { (settings.featureLevel, settings.usualFeatureLevel) = (7, 7) }
             if self == .longJob { settings.group.requestTimeoutNanoseconds = 1_000_000_000 }
             if self == .fullEntry { settings.group.entryBytesMax = 1 << 20 }
         }
@@ -85,7 +83,6 @@ package enum TransactionRace: String, CaseIterable, Sendable {
         case .lostMajority: try OutageRaces(stage: stage).lostMajority()
         case .recoveredParticipant: try OutageRaces(stage: stage).recoveredParticipant()
         case .recoveredCoordinator: try OutageRaces(stage: stage).recoveredCoordinator()
-        case .rollingUpgrade: try OutageRaces(stage: stage).rollingUpgrade()
         }
     }
 }

@@ -49,7 +49,7 @@ struct AnswerStage {
         let pageSize = try #require(StringPageSize(shift: 5))
         let placed = try ScriptedCluster(seed: 1, nodes: 4, spares: 0) {
             ($0.zone, $0.shardCount, $0.limits) = ("", 2, RequestLimits(pageSize: pageSize))
-            ($0.usualFeatureLevel, $0.tablet.memtableBytes) = (UInt32(FeatureLevel.longStrings), 256 << 10)
+            $0.tablet.memtableBytes = 256 << 10
             ($0.placement.divide, $0.group.followerReads, $0.replyBytesMax) = (.never, false, 64 << 20)
             if reopensTables { ($0.tablet.tablesOpenMax, $0.blockCacheBytes) = (1, 16 << 10) }
             var limits = AnswerLimits()

@@ -71,27 +71,15 @@ struct RestoreAudit {
                 of: plan,
                 until: end
             )
-            plain.configure(host.id) {
-                $0.shardCount = 8
-                // A simulated node writes value files at any feature level, and that would raise the level.
-                ($0.tablet.separatedBytesMin, $0.tablet.wholeIndexBytesMax) = (.max, .max)
-            }
+            plain.configure(host.id) { $0.shardCount = 8 }
             plain.start(host.id)
         }
         try plain.run(for: .seconds(2))
         try plain.requireReady()
-        // Until the cluster is founded, a compaction rewrites the backup's tables in the older format.
-        let tablets = try plain.founders.flatMap { try plain.node($0).hostedReplica(of: GroupID(1))?.tablets ?? [] }
-        let hasExtendedTables = tablets.contains(where: \.tablet.hasExtendedTables)
         let node = try plain.node(plain.leader(of: .controller))
-        // Check the level first, because a request could raise it.
         let count = node.controllerState.shardMap?.shardCount ?? 0
-        let manifest = try backup.folder.manifest()
-        let level = hasExtendedTables ? 14 : count > 8 ? 11 : 8
-        let levels = manifest.hasExtendedTables ? [level, 14] : [level]
-        guard manifest.rounds == nil || levels.contains(Int(node.clusterFeatureLevel)) else {
-            let detail = "level \(node.clusterFeatureLevel) instead of \(level); \(node.summary)"
-            throw SimulationViolation("a restored cluster can finish its transactions", detail)
+        guard node.clusterFeatureLevel == 14 else {
+            throw SimulationViolation("a restored cluster has the level of its backup", node.summary)
         }
         if splitsAgain {
             // With more nodes than replicas, the driver may split other shards meanwhile.

@@ -44,8 +44,6 @@ final class TransferBank: ReplySink, @unchecked Sendable {
             $0.placement.divide = .never
             $0.group.retainedLogBytes = 16 << 20
             $0.tablet.memtableBytes = 64 << 10
-            // Value files would raise every restored cluster to the highest feature level.
-            if seed % 2 == 1 { ($0.tablet.separatedBytesMin, $0.tablet.wholeIndexBytesMax) = (.max, .max) }
             configure(&$0)
         }
         try placed.order { $0.changePlacement(.pause, isDryRun: false, completion: $1) }

@@ -120,24 +120,9 @@ extension ScriptedCluster {
         #expect(try placed.agreedEvents().count { $0.kind == .expired } == 20)
     }
 
-    @Test func `an older member keeps the stream off, and the feature level where it was`() throws {
-        let placed = try ScriptedCluster(seed: 4, nodes: 3, spares: 0) {
-            ($0.featureLevel, $0.foundingFeatureLevel) = (6, 5)
-        }
-        let (old, node) = (NodeID(3), NodeID(1))
-        func restart(supporting level: UInt32) throws {
-            placed.crash(old)
-            placed.configure(old) { $0.featureLevel = level }
-            placed.start(old)
-            try placed.run(for: .seconds(3))
-        }
-        #expect(try placed.keep(nil, at: node) == ChangeStatus() && placed.state.featureLevel == 5)
-        try restart(supporting: 5)
-        let refusal = #expect(throws: ServiceError.self) { try placed.keep(.standard, at: node) }
-        #expect(refusal?.message.contains("node 3 runs a version that does not support the change stream") == true)
-        try restart(supporting: 6)
-        try placed.keep(.standard, at: node)
-        #expect(placed.state.featureLevel == 6)
+    @Test func `a stream that was never on can be turned off, and needs a time to be turned on`() throws {
+        let (placed, node) = (try ScriptedCluster(seed: 4, nodes: 3, spares: 0), NodeID(1))
+        #expect(try placed.keep(nil, at: node) == ChangeStatus())
         let empty = ChangeRetention(milliseconds: 0, bytes: 1)
         #expect(#expect(throws: ServiceError.self) { try placed.keep(empty, at: node) }?.code == .badRequest)
     }

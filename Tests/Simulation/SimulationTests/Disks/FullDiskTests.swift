@@ -99,7 +99,7 @@ struct FullDiskTests {
 
 /// Sends one request at a time, to each running node in turn, and remembers its acknowledged writes.
 // SENDABLE: the simulator runs in one thread.
-private final class FillingClient: ReplySink, @unchecked Sendable {
+final class FillingClient: ReplySink, @unchecked Sendable {
     private typealias Answer = (error: ServiceError.Code?, value: Data?)
 
     private unowned let plain: ScriptedCluster

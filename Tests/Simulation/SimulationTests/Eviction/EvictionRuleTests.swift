@@ -84,21 +84,6 @@ import Testing
         #expect(answers.errors.withLock { $0.allSatisfy { $0 == nil } })
         for id in nodes { #expect(try cache.status(at: id).rules.all.map { "\($0.scope)" } == ["db0", "db1", "db2"]) }
     }
-
-    @Test func `are refused while a member is too old, with its name`() throws {
-        let old = NodeID(3)
-        let cache = try CacheCluster { if $0.node == old { $0.featureLevel = 8 } }
-        let (placed, level) = (cache.placed, cache.placed.state.featureLevel)
-        let refusal = #expect(throws: ServiceError.self) { try cache.set(.allKeysLRU) }
-        #expect(refusal?.message == "node 3 runs a version that does not support eviction: upgrade it first")
-        #expect(placed.state.featureLevel == level && placed.state.eviction.rules.isEmpty)
-        placed.crash(old)
-        placed.configure(old) { $0.featureLevel = 9 }
-        placed.start(old)
-        try placed.run(for: .seconds(3))
-        try cache.set(.allKeysLRU)
-        #expect(placed.state.featureLevel == 9)
-    }
 }
 
 private final class Answers: Sendable { let errors = Mutex<[ServiceError?]>([]) }

@@ -24,7 +24,7 @@ struct LostSite {
     init(seed: UInt64, nodes: Int, survivors: [UInt64], configure: (inout NodeSettings) -> Void = { _ in }) throws {
         placed = try ScriptedCluster(seed: seed, nodes: nodes) {
             ($0.shardCount, $0.placement.shardsPerGroup) = (4, 2)
-            if nodes == 5 { $0.placement.replicas = .all } else { $0.foundingFeatureLevel = 11 }
+            if nodes == 5 { $0.placement.replicas = .all } 
             configure(&$0)
         }
         try placed.write(keys: Self.keyCount, valueBytes: 20)
@@ -119,10 +119,10 @@ extension ScriptedCluster {
         try placed.expectWorking([1, 2, 4].map { NodeID($0) }, keys: LostSite.keyCount)
     }
 
-    @Test func `without placement, at an old feature level, from the newest replica, with new versions`() throws {
+    @Test func `without placement,  from the newest replica, with new versions`() throws {
         let site = try LostSite(seed: 2, nodes: 5, survivors: [4, 5])
         let placed = site.placed
-        #expect(placed.state.placement == nil && placed.state.featureLevel < FeatureLevel.zoneRoles)
+        #expect(placed.state.placement == nil )
         try placed.lead(GroupID(1), at: NodeID(1))
         placed.deafen(NodeID(4), to: GroupID(1), for: .milliseconds(500))
         try placed.put("kept", "yes", at: NodeID(1))
@@ -192,16 +192,12 @@ extension ScriptedCluster {
         for id in learners { #expect(try placed.get("late", at: id) != nil) }
     }
 
-    @Test func `but not while it has a majority, an outdated survivor, or a group without a replica`() throws {
+    @Test func `but not while it has a majority, or a group without a replica`() throws {
         let site = try LostSite(seed: 1, nodes: 6, survivors: [1, 4])
         let placed = site.placed
         #expect(try placed.previewRecovery(at: NodeID(2)).stage == .serving)
         let preview = try site.strike()
         #expect(throws: ServiceError.self) { try placed.callRecovery(at: NodeID(1), accepting: "00000000") }
-        placed.configure(NodeID(4)) { $0.featureLevel = 12 }
-        placed.restart(NodeID(4))
-        try placed.run(for: .seconds(1))
-        #expect(try placed.previewRecovery(at: NodeID(1)).detail.contains("upgrade node 4"))
         placed.lose([NodeID(4)])
         try placed.run(for: .milliseconds(100))
         let refusal = try placed.finishRecovery(preview, at: [NodeID(1)])

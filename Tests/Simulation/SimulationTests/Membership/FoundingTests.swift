@@ -18,22 +18,17 @@ struct FoundingTests {
         #expect(try found(nodes: nodes) { $0.placement.replicas = .auto }.placement?.replicas == replicas)
     }
 
-    @Test func `one founder of an earlier release keeps placement off`() throws {
-        let state = try found(nodes: 3) { if $0.node == NodeID(2) { $0.featureLevel = 2 } }
-        #expect(state.placement == nil && state.featureLevel == 1)
-    }
-
     @Test(arguments: [1, 3], [true, false])
     func `a new cluster starts at the newest feature level`(nodes: Int, isPlaced: Bool) throws {
         let state = try found(nodes: nodes) {
-            ($0.placement.replicas, $0.foundingFeatureLevel) = (isPlaced ? .auto : .all, PeerProtocol.featureLevel)
+            $0.placement.replicas = isPlaced ? .auto : .all
         }
         #expect(state.featureLevel == 14 && (state.placement != nil) == isPlaced)
     }
 
-    @Test func `the oldest founder and the setting limit the feature level`() throws {
-        #expect(try found(nodes: 3) { if $0.node == NodeID(2) { $0.featureLevel = 11 } }.featureLevel == 11)
-        #expect(try found(nodes: 3) { $0.foundingFeatureLevel = 9 }.featureLevel == 9)
-        #expect(try found(nodes: 3) { $0.foundingFeatureLevel = 1 }.featureLevel == 3)
+    @Test func `the oldest founder and the setting limit the feature level, down to the floor`() throws {
+        #expect(try found(nodes: 3) { $0.featureLevel = 15 }.featureLevel == 15)
+        #expect(try found(nodes: 3) { if $0.node != NodeID(2) { $0.featureLevel = 15 } }.featureLevel == 14)
+        #expect(try found(nodes: 3) { ($0.featureLevel, $0.foundingFeatureLevel) = (15, 9) }.featureLevel == 14)
     }
 }

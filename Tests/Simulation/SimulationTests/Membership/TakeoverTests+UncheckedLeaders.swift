@@ -9,7 +9,7 @@ import Testing
 
 @testable import KVClusterSimulation
 
-// After a return from older images, these leaders are hard to check: one that has kept running, and an older release.
+// After a return from older images, a leader that has kept running is hard to check.
 
 extension TakeoverTests {
     @Test func `a former leader that has stayed connected is checked again`() throws {
@@ -33,15 +33,6 @@ extension TakeoverTests {
         #expect(try valueAfterTakeover(of: key) == "5")
     }
 
-    @Test func `leaders of an older release are followed, until they lack committed entries`() throws {
-        let test = try TakeoverTests(standby: standby, isMainOlder: true)
-        let key = try test.loseWrites(of: try test.group(on: standby[1]))
-        #expect(!standby.contains { test.has(.clusterDiverged, at: $0) })
-        test.cluster.heal()
-        try test.cluster.wait("the conflict is named") { test.has(.clusterDiverged, at: standby[1]) }
-        #expect(try test.valueAfterTakeover(of: key) == "5")
-    }
-
     @Test func `an entry that a slow standby disk has yet to overwrite is no conflict`() throws {
         let group = try group(on: standby[1])
         let (key, first) = (try key(in: group), try cluster.leader(of: group))
@@ -58,18 +49,6 @@ extension TakeoverTests {
             try cluster.run(for: .seconds(1))
             #expect(!has(.clusterDiverged, at: standby[1]))
         }
-    }
-
-    @Test func `an older release that passes the poll is noticed by the terms of its entries`() throws {
-        let test = try TakeoverTests(standby: standby, isMainOlder: true)
-        let group = try test.group(on: standby[1])
-        let key = try test.loseWrites(of: group)
-        for leader in main { try test.cluster.lead(group, at: leader) }
-        for number in 1...10 { try test.cluster.put(key, "later \(number)", at: main[0]) }
-        test.cluster.heal()
-        try test.cluster.wait("the conflict is named") { test.has(.clusterDiverged, at: standby[1]) }
-        #expect(try test.cluster.node(standby[1]).stops.isEmpty)
-        #expect(try test.valueAfterTakeover(of: key) == "5")
     }
 
     @Test func `a leader's unwritten first entry does not pass for the standby's entry`() throws {

@@ -21,7 +21,7 @@ struct TakeoverTests {
 
     init() throws { try self.init(standby: [4, 5].map { NodeID($0) }) }
 
-    init(standby: [NodeID], spares: Int = 0, groups: Int = 2, seed: UInt64 = 1, isMainOlder: Bool = false) throws {
+    init(standby: [NodeID], spares: Int = 0, groups: Int = 2, seed: UInt64 = 1) throws {
         self.standby = standby
         cluster = try ScriptedCluster.withStandby(
             seed: seed,
@@ -29,7 +29,6 @@ struct TakeoverTests {
             spares: spares,
             groups: groups
         ) {
-            if isMainOlder, !standby.contains($0.node) { $0.featureLevel = UInt32(FeatureLevel.zoneRoles) }
             $0.placement.repairAfterNanoseconds = 600_000_000_000
             ($0.logSegmentBytes, $0.group.retainedLogBytes, $0.tablet.memtableBytes) = (4 << 10, 16 << 10, 2 << 10)
         }

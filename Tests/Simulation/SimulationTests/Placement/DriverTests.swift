@@ -56,7 +56,6 @@ import Testing
         try cluster.write(keys: 50)
         let plan = try change(cluster, .turnOn(replicas: 3), isDryRun: true)
         #expect([plan.lossesSurvivedBefore, plan.lossesSurvivedAfter] == [2, 1])
-        #expect(cluster.state.featureLevel < 3)
         #expect(try change(cluster, .turnOn(replicas: 3)).isChanged)
         #expect(try Set(rest(cluster).groups.map(\.nodes.count)) == [3])
         #expect(try !change(cluster, .turnOn(replicas: nil)).isChanged)

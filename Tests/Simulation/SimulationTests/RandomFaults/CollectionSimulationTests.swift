@@ -35,12 +35,6 @@ struct CollectionSimulationTests {
         #expect(try Seeds.run(1...2, options).snapshots > 0)
     }
 
-    @Test func `collections are refused until the last member is upgraded, whichever member that is`() throws {
-        var options = Self.options
-        options.upgrades = true
-        #expect(try Seeds.run(1...3, options).refused > 0)
-    }
-
     @Test func `a seed repeats its run exactly`() throws {
         #expect(try Simulation.run(seed: 3, Self.options).table == Simulation.run(seed: 3, Self.options).table)
     }

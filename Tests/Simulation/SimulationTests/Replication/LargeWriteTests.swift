@@ -18,29 +18,12 @@ import Testing
         return batch
     }
 
-    private func cluster(level: UInt32 = 7) throws -> ScriptedCluster {
+    private func cluster() throws -> ScriptedCluster {
         let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) {
-            ($0.featureLevel, $0.group.atomicLimits.entryBytesMax, $0.group.atomicLimits.partBytes) = (
-                level, 1_000, 100
-            )
+            ($0.group.atomicLimits.entryBytesMax, $0.group.atomicLimits.partBytes) = (1_000, 100)
         }
         try placed.put("a", Self.value, at: NodeID(1))
         return placed
-    }
-
-    @Test func `an upgraded cluster raises its level for the first one, once all members support it`() throws {
-        let placed = try cluster(level: 6)
-        for id in placed.running {
-            let refusal = #expect(throws: ServiceError.self) { try placed.submit(Self.rename, at: id)[0].get() }
-            #expect(refusal?.message.contains("upgrade it first") == true)
-            placed.crash(id)
-            placed.configure(id) { $0.featureLevel = 7 }
-            placed.start(id)
-            try placed.run(for: .seconds(3))
-        }
-        #expect(placed.state.featureLevel == 6)
-        _ = try placed.submit(Self.rename, at: NodeID(1))[0].get()
-        #expect(try placed.state.featureLevel == 7 && placed.get("b", at: NodeID(2)) == Self.value)
     }
 
     @Test(arguments: [3, 10, 30]) func `the leader's death leaves all or nothing`(milliseconds: Int) throws {

@@ -74,7 +74,7 @@ struct FairReadTests {
         #expect(totals.value == [nil, 1, 1])
     }
 
-    @Test func `a large etcd deletion raises the feature level, and leaves equal replicas through a restart`() throws {
+    @Test func `a large etcd deletion leaves equal replicas through a restart`() throws {
         let plain = try ScriptedCluster.plain(seed: 7)
         let (leader, follower) = (try plain.leader(of: GroupID(1)), try plain.follower())
         func run(_ command: EtcdCommand) throws -> EtcdResult {
@@ -82,9 +82,7 @@ struct FairReadTests {
             return try (reply.value ?? []).withUnsafeBytes { try EtcdResult(decoding: $0) }
         }
         for key: UInt8 in 1...9 { _ = try run(.step(.put(EtcdPut([key], [key])))) }
-        #expect(try plain.node(leader).featureLevel < FeatureLevel.largeRemovals)
         _ = try run(.deleteMany(EtcdKeyRange([2], end: [9]), bytesMax: 1 << 20))
-        #expect(try plain.node(leader).featureLevel == FeatureLevel.largeRemovals)
         _ = try run(.step(.put(EtcdPut([5], [0]))))
         // Field 2 of the response is the number of deleted keys.
         #expect(try run(.step(.delete(.everything, returnsPrevious: false))).message == [16, 3])

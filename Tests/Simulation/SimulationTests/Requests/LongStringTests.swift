@@ -96,7 +96,7 @@ private struct LongStringStage {
         let pageSize = try #require(StringPageSize(shift: 4))
         placed = try ScriptedCluster(seed: 1, nodes: 3) {
             ($0.shardCount, $0.limits) = (1, RequestLimits(pageSize: pageSize))
-            ($0.usualFeatureLevel, $0.tablet.memtableBytes) = (UInt32(FeatureLevel.longStrings), 256 << 10)
+            $0.tablet.memtableBytes = 256 << 10
             ($0.group.followerReads, $0.group.plantedBugs) = (false, bugs)
         }
         group = try #require(placed.cluster.shardMap).locate(Slot(key: Array(Self.key.utf8))).group

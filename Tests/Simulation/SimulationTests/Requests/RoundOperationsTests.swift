@@ -51,35 +51,4 @@ import Testing
         try cluster.run(for: .milliseconds(100))
         #expect(try measure(cluster, leader).alarms.isEmpty)
     }
-
-    /// A cluster that was founded at level 7, and whose first `count` nodes were then upgraded.
-    private func upgraded(_ count: Int) throws -> ScriptedCluster {
-        let cluster = try ScriptedCluster(seed: 3, nodes: 3) { $0.featureLevel = $0.node.rawValue > 3 ? 8 : 7 }
-        for id in cluster.running.prefix(count) {
-            cluster.crash(id)
-            cluster.configure(id) { $0.featureLevel = 8 }
-            cluster.start(id)
-            try cluster.run(for: .seconds(2))
-        }
-        try #require(cluster.state.featureLevel == 7)
-        return cluster
-    }
-
-    @Test func `the driver raises the level before it moves a shard`() throws {
-        let cluster = try upgraded(3)
-        try cluster.add(NodeID(4))
-        try cluster.wait("a shard move") { cluster.state.shardMap?.shards(of: GroupID(2)).isEmpty == false }
-        #expect(cluster.state.featureLevel == 8)
-    }
-
-    @Test(arguments: [2, 3]) func `agreeing to divide raises the level, or names the old member`(count: Int) throws {
-        let cluster = try upgraded(count)
-        let plan: PlacementPlan = try cluster.order {
-            $0.changePlacement(.agreeToDivide, isDryRun: true, completion: $1)
-        }
-        #expect(plan.notes.contains { $0.hasPrefix("Upgrade node 3 first") } == (count == 2))
-        #expect(cluster.state.featureLevel == 7)
-        let _: PlacementPlan = try cluster.order { $0.changePlacement(.agreeToDivide, isDryRun: false, completion: $1) }
-        #expect(cluster.state.featureLevel == (count == 3 ? 8 : 7))
-    }
 }

@@ -72,25 +72,6 @@ import Testing
         #expect(try traffic.finish() == [])
     }
 
-    @Test func `a waiting transaction over several shards is refused whole if a second group appears`() throws {
-        let placed = try ScriptedCluster(seed: 1, nodes: 3, spares: 0) { $0.leaderWaitNanoseconds = 4_000_000_000 }
-        for id in placed.running { placed.deafen(id, to: GroupID(1), for: .seconds(4)) }
-        try placed.run(for: .seconds(3))
-        var batch = RequestBatch()
-        // Nodes of earlier releases send an EXEC in this form.
-        for (index, key) in ["a", "b"].enumerated() {
-            Array(key.utf8).withUnsafeBytes { batch.put($0, $0, tag: 0) }
-            _ = batch.joinAsTransaction(from: index, tag: UInt64(index))
-        }
-        batch.joinLast(2)
-        let result: Result<Bool, ServiceError> = try placed.ask(placed.leader(of: .controller)) { [batch] node, done in
-            node.submit(batch, to: ShardReplies(count: 2, done))
-            node.addGroup(nil) { _ in }
-        }
-        #expect(result == .failure(RequestBatch.dividedError))
-        #expect(try placed.ask(NodeID(1)) { $0.count(.linearizable, completion: $1) } == .success(0))
-    }
-
     @Test func `a write finds the new leader without waiting for a timeout`() throws {
         let layout = try Layout(seed: 3)
         let (placed, start) = (layout.placed, layout.placed.world.now)

@@ -128,10 +128,8 @@ import Testing
         #expect(redis.sequencedCount == 20)
     }
 
-    @Test(arguments: [13, 14]) func `a transaction carries each script's source once, unless a node is older`(
-        level: UInt32
-    ) throws {
-        let redis = try ScriptedRedis { if $0.node == NodeID(3) { $0.featureLevel = level } }
+    @Test func `a transaction carries each script's source once`() throws {
+        let redis = try ScriptedRedis()
         let padding = String(repeating: "x", count: 5_000)
         let increment = try redis.load("return redis.call('incr', KEYS[1]) -- \(padding)") + " 1 n"
         var forwardedBytes = 0
@@ -141,24 +139,6 @@ import Testing
         }
         let replies = try redis.ask(["MULTI"] + Array(repeating: increment, count: 10) + ["EXEC"], at: follower)
         #expect(replies.last?.elements == integers(1...10))
-        #expect(forwardedBytes / padding.count == (level == 14 ? 1 : 10))
-    }
-
-    @Test func `no sequence is sent until the last node of level 13 is upgraded`() throws {
-        let old = NodeID(3)
-        let redis = try ScriptedRedis { if $0.node == old { $0.featureLevel = 13 } }
-        let increment = try loadIncrement(redis) + " n"
-        let pipeline = [increment, "INCR n", increment]
-        let before = try redis.ask(pipeline, at: leader) + redis.ask(pipeline, at: follower)
-        #expect(before == integers(1...6))
-        for outcome in ["complete", "stopped", "failed"] { #expect(redis.sequenceCount(outcome) == 0) }
-
-        redis.placed.configure(old) { $0.featureLevel = 14 }
-        redis.placed.restart(old)
-        try redis.placed.run(for: .seconds(1))
-        let after = try redis.ask(pipeline, at: follower)
-        #expect(after == integers(7...9))
-        #expect(redis.sequencedCount == 3)
-        #expect(redis.placed.state.featureLevel == 13)
+        #expect(forwardedBytes / padding.count == 1)
     }
 }

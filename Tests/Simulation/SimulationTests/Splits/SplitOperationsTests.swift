@@ -48,20 +48,6 @@ import Testing
         #expect(refusal(of: ShardID(19), in: placed).contains("shards are 0 to 18"))
     }
 
-    @Test func `a member of an earlier release must be upgraded first`() throws {
-        let placed = try ScriptedCluster(seed: 4, nodes: 3, spares: 0) {
-            if $0.node == NodeID(2) { $0.featureLevel = 10 }
-        }
-        try placed.write(keys: 24)
-        #expect(refusal(of: shard, in: placed).contains("node 2 runs a version that does not support"))
-        placed.crash(NodeID(2))
-        placed.configure(NodeID(2)) { $0.featureLevel = 11 }
-        placed.start(NodeID(2))
-        try placed.run(for: .seconds(3))
-        try placed.wait(for: placed.order { $0.split(shard, isDryRun: false, completion: $1) })
-        try placed.verify(keys: 24)
-    }
-
     @Test func `both halves serve while group 0 has not recorded the split`() throws {
         let placed = try ScriptedCluster(seed: 5, nodes: 3, spares: 0) { $0.shardCount = 1 }
         let split = try placed.planSplit(of: shard)

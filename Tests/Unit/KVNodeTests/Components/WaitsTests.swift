@@ -16,7 +16,7 @@ struct WaitsTests {
         let voters = [ReplicaID(1): NodeID(1)]
         let plan = ControllerCommand.Plan(
             cluster: bench.core.identity.cluster,
-            featureLevel: UInt32(FeatureLevel.applications),
+            featureLevel: FeatureLevel.floor,
             nodes: [NodeID(1): ["peer": "node1:7400"]],
             groups: [.controller: voters, GroupID(1): voters],
             shardMap: bench.core.cluster.shardMap

@@ -12,7 +12,7 @@ import Testing
 
     init() throws { harness = try RESPHarness() }
 
-    private func divide() { harness.service.divide(among: [NodeID(1), NodeID(2)], hasCoordinator: true) }
+    private func divide() { harness.service.divide(among: [NodeID(1), NodeID(2)]) }
 
     /// Sends commands as one pipeline, and returns the output so far.
     private func send(_ lines: String) throws -> String {

@@ -12,38 +12,18 @@ import Testing
 
     init() throws { harness = try RESPHarness() }
 
-    @Test(arguments: [
-        ("SET k v EX 5", 0), ("DELEX k", 0), ("MSETEX 1 k v NX EX 5", 0), ("ZSCAN k 0", 4), ("XADD k * acked 1", 5),
-        ("XTRIM k MAXLEN 1", 5), ("SET k v IFEQ w", 9), ("DELEX k IFNE v", 9), ("ZSCAN k 0 NOSCORES", 9),
-        ("XADD k ACKED * f v", 9), ("XTRIM k MAXLEN 1 DELREF", 9), ("HGETEX k FIELDS 1 f", 9),
-    ])
-    func `a command needs a higher feature level only for a newer format`(line: String, level: Int) throws {
-        _ = try harness.pipeline(line)
-        #expect(harness.service.lastItems.map(\.featureLevel) == [UInt8(level)])
-    }
-
-    @Test func `a script raises the feature level before it logs a newer command, and takes effect once`() throws {
-        harness.service.featureLevel = FeatureLevel.transactions
-        #expect(try eval(harness, "return redis.call('DIGEST', 'k')", []) == "$-1\r\n")
-        #expect(harness.service.featureLevel == FeatureLevel.transactions)
-        let script = "redis.call('HSETEX', 'h', 'FIELDS', 1, 'f', redis.call('INCR', 'n'))"
-        #expect(try eval(harness, script, []) == "$-1\r\n")
-        #expect(harness.service.featureLevel == FeatureLevel.installations)
-        #expect(try harness.pipeline("HGET h f", "GET n") == "$1 1 $1 1")
-    }
-
     @Test func `MSETEX stores only its keys in the selected database`() throws {
         #expect(try harness.pipeline("SELECT 2", "MSETEX 2 a 1 b 2 NX PX 500", "MGET a b") == "+OK :1 *2 $1 1 $1 2")
         #expect(try harness.pipeline("PTTL b", "SELECT 0", "EXISTS a b") == ":500 +OK :0")
     }
 
     @Test func `MSETEX goes to the coordinator if its keys span groups`() throws {
-        harness.service.divide(among: [NodeID(1), NodeID(2)], hasCoordinator: true)
+        harness.service.divide(among: [NodeID(1), NodeID(2)])
         #expect(try harness.pipeline("MSETEX 2 a 1 b 2 XX") == ":0")
         #expect(harness.service.lastItems.map(\.operation) == [.coordinated])
     }
 
-    @Test func `MSETEX with XX in a script at the client's node writes all keys or none`() throws {
+    @Test func `MSETEX with XX in a script writes all keys or none`() throws {
         let script = "return redis.call('MSETEX', 2, KEYS[1], 'x', KEYS[2], 'y', 'XX')"
         _ = try harness.pipeline("SET {k}a 1")
         #expect(try eval(harness, script, ["{k}a", "{k}b"]) == ":0\r\n")

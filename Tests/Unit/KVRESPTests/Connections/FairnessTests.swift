@@ -6,16 +6,9 @@ import NIOEmbedded
 import Synchronization
 import Testing
 
-@Suite struct FairnessTests {
-    private func upgraded() throws -> RESPHarness {
-        let harness = try RESPHarness()
-        harness.service.isUpgraded.store(true, ordering: .relaxed)
-        return harness
-    }
-
     @Test(arguments: [[], ["a", "job;", "z"]])
     func `a scan ends while keys with rising names arrive, and misses no lasting key`(others: [String]) throws {
-        let harness = try upgraded()
+        let harness = try RESPHarness()
         func name(_ number: Int) -> String { "job:\(1_000_000 + number)" }
         func add(_ keys: [String]) throws { _ = try harness.send(encode(["MSET"] + keys.flatMap { [$0, "v"] })) }
         let lasting = (0..<300).map(name) + others
@@ -62,7 +55,7 @@ import Testing
 
     @Test(arguments: [(260, "+OK"), (280, "-ERR")])
     func `a sliced MSET that outgrows an entry runs whole, or is refused whole`(length: Int, reply: String) throws {
-        let harness = try upgraded()
+        let harness = try RESPHarness()
         let value = String(repeating: "v", count: length)
         let many = encode(["MSET"] + (0..<60_000).flatMap { ["k\($0)", value] })
         let lines = try harness.send(many + encode(["EXISTS", "k0", "k59999"])).split(separator: "\r\n")
@@ -72,12 +65,12 @@ import Testing
     @Test(arguments: [["0"], ["1", "k"]])
     func `a script gets all of very many arguments`(keys: [String]) throws {
         let script = encode(["EVAL", "return #ARGV"] + keys + (0..<20_000).map { "\($0)" })
-        #expect(try upgraded().send(script) == ":20000\r\n")
+        #expect(try RESPHarness().send(script) == ":20000\r\n")
     }
 
     @Test(arguments: [false, true])
     func `an EXEC that takes several turns runs whole, unless a watched key has changed`(isChanged: Bool) throws {
-        let harness = try upgraded()
+        let harness = try RESPHarness()
         let value = String(repeating: "v", count: 100_000)
         _ = try harness.call("WATCH", "{t}w")
         if isChanged { _ = try harness.call("SET", "{t}w", "new") }
@@ -85,52 +78,5 @@ import Testing
         let replies = try harness.send(encode(["STRLEN", "{t}34"]) + encode(["EXEC"]) + encode(["EXISTS", "{t}0"]))
         let whole = "*36\r\n" + String(repeating: "+OK\r\n", count: 35) + ":100000\r\n:1\r\n"
         #expect(replies == "+QUEUED\r\n" + (isChanged ? "*-1\r\n:0\r\n" : whole))
-    }
-
-    @Test func `a lone trim that is refused for its size runs again at the feature level`() throws {
-        let harness = try upgraded()
-        _ = try harness.call("RPUSH", "l", "a", "b")
-        _ = try harness.call("LTRIM", "l", "0", "-1")
-        #expect(harness.service.featureLevel < FeatureLevel.largeRemovals)
-        harness.service.hold()
-        harness.service.fail(with: .changesTooMuch)
-        _ = try harness.call("LTRIM", "l", "0", "0")
-        harness.service.fail(with: nil)
-        harness.service.release()
-        #expect(try harness.received() + harness.call("LLEN", "l") == "+OK\r\n:1\r\n")
-        #expect(harness.service.featureLevel == FeatureLevel.largeRemovals)
-    }
-
-    @Test(arguments: [false, true])
-    func `short trims work again after the level has failed to rise`(isPipelined: Bool) throws {
-        let harness = try upgraded()
-        harness.service.hold()
-        harness.service.fail(with: .changesTooMuch)
-        _ = try harness.call("LTRIM", "l", "0", "0")
-        if isPipelined { _ = try harness.call("RPUSH", "l", "a") }
-        harness.service.fail(with: ServiceError(.conflict, "node 4 is not connected"))
-        harness.service.release()
-        _ = try harness.received()
-        if isPipelined { _ = try harness.call("LTRIM", "l", "0", "0") }
-        // The fake raises its level for any request that needs it.
-        harness.service.featureLevel = 0
-        harness.service.fail(with: nil)
-        #expect(try harness.call("LTRIM", "l", "0", "0") == "+OK\r\n")
-        #expect(harness.service.featureLevel < FeatureLevel.largeRemovals)
-    }
-
-    @Test func `a refused trim in a pipeline is not repeated, but the next one raises the level`() throws {
-        let harness = try upgraded()
-        harness.service.hold()
-        harness.service.fail(with: .changesTooMuch)
-        _ = try harness.call("LTRIM", "l", "0", "0")
-        harness.service.fail(with: nil)
-        _ = try harness.call("RPUSH", "l", "a", "b")
-        harness.service.release()
-        let replies = try harness.received()
-        #expect(replies.hasPrefix("-") && replies.contains("the write was not run"))
-        #expect(harness.service.featureLevel < FeatureLevel.largeRemovals)
-        _ = try harness.call("LTRIM", "l", "0", "0")
-        #expect(harness.service.featureLevel == FeatureLevel.largeRemovals)
     }
 }

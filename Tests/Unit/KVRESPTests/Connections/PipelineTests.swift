@@ -117,13 +117,6 @@ import Testing
         #expect(try harness.received() == "$-1\r\n$-1\r\n$-1\r\n")
     }
 
-    @Test func `a read behind a write does not raise the feature level`() throws {
-        let harness = try RESPHarness()
-        harness.service.featureLevel = 1
-        #expect(try harness.pipeline("SET k v", "HLEN other") == "+OK :0")
-        #expect(harness.service.featureLevel == 1)
-    }
-
     @Test func `only the commands that say so skip the wait for earlier requests`() {
         let keyless = commandTable.commands.filter { $0.keys.first == 0 && !$0.keys.areMovable && $0.order != .alone }
         let expected = """

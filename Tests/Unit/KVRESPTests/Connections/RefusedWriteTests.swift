@@ -108,7 +108,6 @@ struct RefusedWriteTests {
         ]
     )
     func `a write behind a script whose code cannot be fetched or stored does not run`(first: String) throws {
-        harness.service.featureLevel = FeatureLevel.longStrings
         let commands = first.replacing("%", with: String(repeating: "a", count: 40))
         #expect(try send("\(commands)\r\nDEL {t}k", failingWith: .noLeader).last?.contains("was not run") == true)
     }

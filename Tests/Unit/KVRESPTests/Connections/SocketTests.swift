@@ -24,6 +24,7 @@ import Testing
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
         let service = FakeService(limits: limits)
         var settings = RESPSettings(node: NodeID(1), softwareVersion: "0.1.0") { service.now }
+        settings.sendsSequences = false
         settings.stopDeadline = deadline
         change(&settings)
         let server = RESPServer(

@@ -86,14 +86,6 @@ import Testing
         #expect(try client.heard() == ">2 invalidate _")
     }
 
-    @Test func `tracking ends, and is refused, while a peer is too old to report changes`() throws {
-        let client = try tracking()
-        harness.hub.noteOlderPeers(exist: true)
-        _ = try client.heard()
-        #expect(!client.channel.isActive)
-        #expect(try WordClient(harness).ask("CLIENT TRACKING ON").contains("finish the upgrade"))
-    }
-
     @Test func `OPTIN covers the next command or transaction only`() throws {
         let client = try tracking("OPTIN")
         try client.ask("GET a; CLIENT CACHING YES; MULTI; PTTL b; GET b; EXEC; GET c")

@@ -53,10 +53,11 @@ struct BusyTests {
         #expect(try other.ask("GET a") == "1")
     }
 
-    @Test func `a script at the leader cannot be killed, and takes effect`() throws {
+    @Test func `a script that the leader has already run cannot be killed, and takes effect`() throws {
         try startScript(threshold: 10, runningFor: 10)
-        #expect(try other.ask("SCRIPT KILL").hasPrefix("-UNKILLABLE "))
+        #expect(try other.ask("SCRIPT KILL") == "")
         try endScript()
+        #expect(try other.heard().hasPrefix("-UNKILLABLE "))
         #expect(harness.service.value("a") == [0x31])
     }
 

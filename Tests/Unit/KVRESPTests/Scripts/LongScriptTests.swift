@@ -12,7 +12,7 @@ import Testing
 
 /// These tests use real sockets, because a long script replies from another thread.
 @Suite(.serialized) struct LongScriptTests {
-    private static let endless = "redis.call('SET', KEYS[1], 1) while true do pcall(redis.call, 'PING') end"
+    private static let endless = "redis.call('PUBLISH', 'c', 1) while true do pcall(redis.call, 'PING') end"
 
     /// Runs `body` with two clients of a server whose busy threshold is 1 ms.
     ///
@@ -40,9 +40,9 @@ import Testing
         while await client.ask("PING") == "+PONG" {}
     }
 
-    @Test func `a killed script has written nothing, and its client goes on`() async throws {
-        try await withClients { service, _, runner, other in
-            runner.send("EVAL", Self.endless, "1", "k")
+    @Test func `the client of a killed script goes on`() async throws {
+        try await withClients { _, _, runner, other in
+            runner.send("EVAL", Self.endless, "0")
             runner.send("PING")
             await waitUntilBusy(other)
             #expect(await other.ask("FUNCTION", "KILL").hasPrefix("-BUSY "))
@@ -50,7 +50,6 @@ import Testing
             #expect(await other.ask("PING") == "+PONG")
             #expect(await runner.line() == "-ERR Script killed by user with SCRIPT KILL. Nothing was done.")
             #expect(await runner.line() == "+PONG")
-            #expect(service.value("k") == nil)
         }
     }
 
@@ -72,17 +71,17 @@ import Testing
         }
     }
 
-    @Test func `a script may pass the limit on steps, and then takes effect`() async throws {
-        try await withClients { service, _, runner, _ in
-            let script = "for i = 1, 6e7 do end return redis.call('INCR', KEYS[1])"
-            #expect(await runner.ask("EVAL", script, "1", "k") == ":1")
-            #expect(service.value("k") == [0x31])
+    @Test func `only a script without keys may pass the limit on steps`() async throws {
+        try await withClients { _, _, runner, _ in
+            let script = "for i = 1, 6e7 do end return 1"
+            #expect(await runner.ask("EVAL", script, "0") == ":1")
+            #expect(await runner.ask("EVAL", script, "1", "k").contains("raise limits.script_steps"))
         }
     }
 
     @Test func `a script can still be killed after its client has disconnected`() async throws {
         try await withClients { _, _, runner, other in
-            runner.send("EVAL", Self.endless, "1", "k")
+            runner.send("EVAL", Self.endless, "0")
             await waitUntilBusy(other)
             try await runner.channel.close()
             #expect(await other.ask("SCRIPT", "KILL") == "+OK")
@@ -90,12 +89,11 @@ import Testing
     }
 
     @Test func `stopping the server ends the script`() async throws {
-        try await withClients { service, server, runner, other in
-            runner.send("EVAL", Self.endless, "1", "k")
+        try await withClients { _, server, runner, other in
+            runner.send("EVAL", Self.endless, "0")
             await waitUntilBusy(other)
             await server.stop()
             #expect(await runner.line().hasPrefix("-ERR the script was ended because the node is stopping"))
-            #expect(service.value("k") == nil)
         }
     }
 }

@@ -180,65 +180,14 @@ private final class Nobody: ReplySink {
         #expect(try eval(RESPHarness(), script, ["none"]) == answer)
     }
 
-    @Test func `a script that begins again draws the same numbers`() throws {
-        let harness = try RESPHarness()
-        harness.service.featureLevel = FeatureLevel.collections
-        for number in 1...3 { _ = try harness.call("SET", "{k}\(number)", "v") }
-        let script =
-            "local n = math.random(3) redis.call('GET', KEYS[1] .. n) return redis.call('SET', KEYS[1] .. n, n, 'GET')"
-        for _ in 0..<20 { #expect(try eval(harness, script, ["{k}"]).hasPrefix("$1\r\n")) }
-        // Each script reads its key, wrongly assumes that the other key is absent, and then reads both.
-        #expect(harness.service.counts.requests <= 3 + 20 * 6)
-    }
-
     /// A long script must not block the event loop, which also handles heartbeats.
-    @Test func `a long script moves to the leader`() throws {
+    @Test func `a long script without keys moves to the leader`() throws {
         let harness = try RESPHarness()
-        harness.service.featureLevel = FeatureLevel.collections
-        let script =
-            "for i = 1, ARGV[1] do redis.call('SET', KEYS[1], i) for j = 1, 1000 do end end return redis.call('GET', KEYS[1])"
-        #expect(try eval(harness, script, ["a"], "100") == "$3\r\n100\r\n")
-        #expect(!ranAtLeader(harness))
-        #expect(try eval(harness, script, ["a"], "2000") == "$4\r\n2000\r\n")
+        let script = "for i = 1, ARGV[1] do for j = 1, 1000 do end end return ARGV[1]"
+        #expect(try eval(harness, script, [], "100") == "$3\r\n100\r\n")
+        #expect(harness.service.counts.requests == 0)
+        #expect(try eval(harness, script, [], "3000") == "$4\r\n3000\r\n")
         #expect(ranAtLeader(harness))
-    }
-
-    @Test func `however many scripts wait for one, they end one after the other`() throws {
-        let harness = try RESPHarness { $0.connectionsMax = 50_000 }
-        harness.service.featureLevel = FeatureLevel.collections
-        harness.service.hold()
-        #expect(try eval(harness, "return redis.call('SET', KEYS[1], 'v')", ["a"]) == "")
-        // Each script starts the next one as it ends.
-        let others = try (0..<5_000).map { _ in
-            let channel = EmbeddedChannel(loop: harness.channel.embeddedEventLoop)
-            try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
-            try harness.server.adopt(channel)
-            try channel.writeInbound(ByteBuffer(bytes: encode(["EVAL", "return 1", "1", "a"])))
-            return channel
-        }
-        harness.channel.embeddedEventLoop.run()
-        harness.service.release()
-        #expect(try harness.received() == "+OK\r\n")
-        for channel in others {
-            let answer = try channel.readOutbound(as: ByteBuffer.self).map { String(buffer: $0) }
-            #expect(answer == ":1\r\n")
-        }
-    }
-
-    @Test func `a script runs again if a key changed under it`() throws {
-        let harness = try RESPHarness()
-        harness.service.featureLevel = FeatureLevel.collections
-        _ = try harness.call("SET", "n", "1")
-        harness.service.hold()
-        let script = "return redis.call('SET', KEYS[1], redis.call('GET', KEYS[1]) * 10, 'GET')"
-        #expect(try eval(harness, script, ["n"]) == "")
-        // The script has read the value 1. Now another client overwrites it.
-        var batch = RequestBatch()
-        Array("n".utf8).withUnsafeBytes { key in Array("5".utf8).withUnsafeBytes { batch.put(key, $0, tag: 0) } }
-        harness.service.submit(batch, to: Nobody())
-        harness.service.release()
-        #expect(try harness.received() == "$1\r\n5\r\n")
-        #expect(harness.service.value("n") == Array("50".utf8))
     }
 
     @Test func `commands after a script in one burst wait for it`() throws {
@@ -250,27 +199,12 @@ private final class Nobody: ReplySink {
         #expect(try harness.send(burst) == "+OK\r\n:1\r\n$9\r\nby script\r\n$4\r\nlast\r\n")
     }
 
-    @Test func `a script costs one request once the leader knows it`() throws {
-        let (harness, script) = (try RESPHarness(), "return redis.call('INCR', KEYS[1])")
-        _ = try eval(harness, script, ["n"])
-        let before = harness.service.counts.requests
-        #expect(try eval(harness, script, ["n"]) == ":2\r\n")
-        #expect(harness.service.counts.requests == before + 1)
-    }
-
-    @Test func `a script that has never written needs no log entry`() throws {
+    @Test(arguments: ["INCR", "STRLEN"]) func `a script with keys costs one request`(command: String) throws {
         let harness = try RESPHarness()
-        #expect(try eval(harness, "return redis.call('GET', KEYS[1])", ["n"]) == "$-1\r\n")
-        #expect(harness.service.writeCount == 0)
-    }
-
-    @Test func `below level 5 a script costs a read and a write`() throws {
-        let harness = try RESPHarness()
-        harness.service.featureLevel = FeatureLevel.collections
-        _ = try eval(harness, "return redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2])", ["{k}a", "{k}b"])
-        #expect(harness.service.counts.requests == 3)
-        _ = try eval(harness, "return redis.call('GET', KEYS[1])", ["{k}a"])
-        #expect(harness.service.counts.requests == 4)
+        for count in 1...2 {
+            #expect(try eval(harness, "return redis.call('\(command)', KEYS[1])", ["n"]).hasPrefix(":"))
+            #expect(harness.service.counts.requests == count && ranAtLeader(harness))
+        }
     }
 
     @Test func `a script that writes nothing may not write`() throws {
@@ -288,20 +222,6 @@ private final class Nobody: ReplySink {
         let digest = try harness.call("SCRIPT", "LOAD", script).split(separator: "\r\n").last.map(String.init)
         #expect(try harness.call("EVALSHA", #require(digest), "1", "a").hasPrefix(refusal))
         #expect(try harness.call("GET", "a") == "$-1\r\n")
-    }
-
-    @Test func `keys that a script makes cost nothing more, and those that are there begin it again`() throws {
-        let harness = try RESPHarness()
-        harness.service.featureLevel = FeatureLevel.collections
-        let script = "for i = 1, 500 do redis.call('INCR', KEYS[1] .. i) end return redis.call('GET', KEYS[1] .. 7)"
-        #expect(try eval(harness, script, ["{k}"]) == "$1\r\n1\r\n")
-        // The script needs only two requests: one read and one transaction.
-        #expect(harness.service.counts.requests == 2)
-        #expect(try eval(harness, script, ["{k}"]) == "$1\r\n2\r\n")
-        // The first run assumes that the undeclared key is absent, and fails. The client must not see that error.
-        #expect(try eval(harness, "return #redis.call('GET', '{k}' .. 7)", ["{k}"]) == ":1\r\n")
-        let wrong = try eval(harness, "return #redis.call('GET', '{k}x')", ["{k}"])
-        #expect(wrong.hasPrefix("-ERR user_script:1: attempt to get length of"))
     }
 
     @Test func `an error that pcall catches is a text`() throws {

@@ -124,11 +124,10 @@ struct DownloadTests {
     }
 
     @Test(arguments: ["'SETBIT', KEYS[1], 2^28, 1", "'SETRANGE', KEYS[1], 2^25, 'x'"])
-    func `a script raises the feature level for a long string`(call: String) throws {
-        let old = try RESPHarness()
+    func `a script can make a long string`(call: String) throws {
+        let harness = try RESPHarness()
         let script =
             "redis.call(\(call)) return redis.call('GETBIT', KEYS[1], 2^28 + 1) + redis.call('EXISTS', KEYS[1])"
-        #expect(try old.call("EVAL", script, "1", "k") == (call.contains("BIT") ? ":1\r\n" : ":2\r\n"))
-        #expect(old.service.featureLevel == FeatureLevel.longStrings)
+        #expect(try harness.call("EVAL", script, "1", "k") == (call.contains("BIT") ? ":1\r\n" : ":2\r\n"))
     }
 }

@@ -25,7 +25,6 @@ extension RESPHarness {
     ) throws -> RESPHarness {
         let limits = RequestLimits(valueBytesMax: valueBytesMax, pageSize: StringPageSize(shift: 4) ?? .standard)
         let harness = try RESPHarness(limits: limits, change)
-        harness.service.featureLevel = FeatureLevel.longStrings
         return harness
     }
 

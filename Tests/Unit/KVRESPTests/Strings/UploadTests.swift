@@ -171,14 +171,13 @@ struct UploadTests {
         var limits = RequestLimits(pageSize: try #require(StringPageSize(shift: 4)))
         limits.valueBytesMax = 9_000
         let harness = try RESPHarness(limits: limits)
-        harness.service.featureLevel = FeatureLevel.longStrings
         #expect(try harness.send(command("SET k V IFNE x")).contains("over the limit of 9000 for SET with IFNE"))
         #expect(harness.text("k") == nil && harness.service.uploadCount == 0)
     }
 
-    @Test func `is not used for elements, or before the cluster needs the feature level`() throws {
+    @Test func `is not used for elements`() throws {
         let harness = try RESPHarness(limits: RequestLimits(pageSize: try #require(StringPageSize(shift: 4))))
-        #expect(try harness.send(command("SET k V") + command("RPUSH l V V")) == "+OK\r\n:2\r\n")
-        #expect(harness.service.writeCount == 2 && harness.service.featureLevel < FeatureLevel.longStrings)
+        #expect(try harness.send(command("RPUSH l V V")) == ":2\r\n")
+        #expect(harness.service.writeCount == 1)
     }
 }

@@ -27,6 +27,7 @@ final class RESPHarness {
         let service = other?.service ?? FakeService(limits: limits, scanPositionsMax: scanPositionsMax)
         self.service = service
         var settings = RESPSettings(node: NodeID(1), softwareVersion: "0.1.0") { service.now }
+        settings.sendsSequences = false
         settings.scripts.leaseMilliseconds = 0
         change(&settings)
         server = RESPServer(

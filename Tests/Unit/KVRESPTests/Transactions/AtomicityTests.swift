@@ -15,12 +15,9 @@ import Testing
         try lines.split(separator: "; ").map { try harness.send(encode(line: String($0))) }
     }
 
-    @Test(arguments: ["MGET a b", "EXISTS a b", "TOUCH a b", "DEL a b", "UNLINK a b", "EVAL error() 2 {t}a {t}b"])
+    @Test(arguments: ["MGET a b", "EXISTS a b", "TOUCH a b", "DEL a b", "UNLINK a b"])
     func `join their requests`(line: String) throws {
-        // A script that is rolled back sends nothing after its reads.
-        let harness = try RESPHarness { $0.scripts.rollsBackErrors = true }
-        // At this level, a script reads its keys at the client's node.
-        harness.service.featureLevel = FeatureLevel.collections
+        let harness = try RESPHarness()
         _ = try harness.send(encode(line: line))
         #expect(harness.service.lastItems.map(\.joinsPrevious) == [false, true])
     }
@@ -29,10 +26,9 @@ import Testing
         "MULTI; INCR a", "MULTI; DECRBY a 10; INCRBY b 10", "MULTI; HSET a f v; EXPIRE a 9", "MULTI; GET a; HGETALL b",
         "MULTI; SET a 1; COPY b {b}2", "WATCH a; MULTI; SET b 1",
     ])
-    func `are tried by the leader executor in an EXEC, which needs no feature level`(lines: String) throws {
+    func `are tried by the leader executor in an EXEC`(lines: String) throws {
         #expect(try send("\(lines); EXEC").last?.hasPrefix("*") == true)
         #expect(harness.service.lastItems.map(\.operation) == [.across])
-        #expect(harness.service.lastItems.allSatisfy { $0.featureLevel < FeatureLevel.applications })
     }
 
     @Test(arguments: [
@@ -63,7 +59,7 @@ import Testing
         #expect(try send("COPY {t}a {t}b")[0].contains(setting))
     }
 
-    @Test(arguments: [RequestBatch.dividedError, .listingApart, .apart("'a'", in: GroupID(1), "'b'", in: GroupID(2))])
+    @Test(arguments: [ServiceError.listingApart, .apart("'a'", in: GroupID(1), "'b'", in: GroupID(2))])
     func `pass on the leader's refusal as CROSSSLOT`(error: ServiceError) throws {
         harness.service.fail(with: error)
         #expect(try send("RENAME a b; EVAL return 2 a b").allSatisfy { $0.hasPrefix("-CROSSSLOT ") })

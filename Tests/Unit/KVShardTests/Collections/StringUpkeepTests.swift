@@ -21,7 +21,7 @@ import Testing
     private func write<Store>(_ bench: ApplyBench<Store>, _ fill: (inout RequestBatch) -> Void) throws {
         let rules = StringRules(pageSize: try #require(StringPageSize(shift: 4)))
         let answers = try bench.run { batch in
-            batch.strings = StringPolicy(rules, featureLevel: FeatureLevel.longStrings)
+            batch.strings = StringPolicy(rules)
             batch.strings?.uploadOwner = Self.owner
             fill(&batch)
         }

@@ -10,7 +10,7 @@ import Testing
 
     private func write(_ fill: (inout RequestBatch) -> Void) throws {
         let answers = try bench.run { batch in
-            batch.strings = StringPolicy(StringRules(), featureLevel: FeatureLevel.longStrings)
+            batch.strings = StringPolicy(StringRules())
             fill(&batch)
         }
         try #require(answers.allSatisfy { $0.code == nil })

@@ -133,7 +133,7 @@ extension Answer {
 extension RequestBatch {
     init(_ rules: StringRules?, _ fill: (inout RequestBatch) -> Void) {
         self.init { batch in
-            batch.strings = rules.map { StringPolicy($0, featureLevel: FeatureLevel.longStrings) }
+            batch.strings = rules.map { StringPolicy($0) }
             batch.strings?.uploadOwner = StringBench.owner
             fill(&batch)
         }

@@ -220,13 +220,14 @@ struct ValueFileTests {
     }
 
     @Test func `a tablet keeps to the old format until it may change, and then converts as it compacts`() throws {
+        var versions: Set<Int> { Set(tablet.currentView.version.allTables.map { Int($0.file.metadata.version) }) }
         tablet.options.shared.writesExtendedTables = false
         try put(0..<200)
-        #expect(!tablet.hasExtendedTables && tablet.statistics.valueFileCount == 0)
+        #expect(versions == [1] &&  tablet.statistics.valueFileCount == 0)
         tablet.options.shared.writesExtendedTables = true
         try put([0, 199])
         compactAll()
-        #expect(tablet.hasExtendedTables && tablet.statistics.valueFileBytes > 90_000)
+        #expect(versions == [2] &&  tablet.statistics.valueFileBytes > 90_000)
         // After a restart, the node does not know its feature level at first.
         tablet.options.shared.writesExtendedTables = false
         try put(randomNumbers(100, below: 200))

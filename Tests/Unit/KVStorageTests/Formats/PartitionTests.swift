@@ -30,7 +30,7 @@ struct PartitionTests {
 
     @Test func `tables are partitioned only once whole indexes would not fit`() throws {
         let (roomy, tight) = (try load(indexBytesMax: 1 << 20), try load(indexBytesMax: 24 << 10))
-        #expect(!roomy.tablet.hasExtendedTables)
+        #expect(roomy.tablet.currentView.version.allTables.allSatisfy { $0.file.metadata.version == 1 })
         let sizes = tight.tablet.currentView.version.allTables.map(\.file.metadata.indexBytes)
         #expect(sizes.map { $0 < sizes[0] / 5 } == [false, false, true, true], "\(sizes)")
         for number in stride(from: 0, to: Self.count, by: 37) {

@@ -148,7 +148,8 @@ struct Sequencer: SessionPart {
         let (layout, commands) = (service.shardLayout, waiting)
         let count = min(commands.count, session.sequencerState.pace.lengthMax)
         let waitsMax = mayBeOptional(in: layout) ? shared.settings.pipelineWaitsMax : nil
-        guard let plan = SequencePlan(count: count, waitsMax: waitsMax, { commands[$0].job(in: layout, of: session) })
+        guard shared.settings.sendsSequences,
+            let plan = SequencePlan(count: count, waitsMax: waitsMax, { commands[$0].job(in: layout, of: session) })
         else { return false }
         session.sequencerState.openSequenceCount = plan.parts.count
         for part in plan.parts {

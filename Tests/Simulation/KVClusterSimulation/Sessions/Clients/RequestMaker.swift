@@ -28,7 +28,7 @@ final class RequestMaker {
 
     private let random: SeededRandomness
     private let keys: SessionKeys
-    private let staysAtLowLevel: Bool
+    private let usesPlainKeys: Bool
     /// Each kind of request, as often as its weight says.
     private let kinds: [Kind]
     private let readShare: Double
@@ -40,9 +40,9 @@ final class RequestMaker {
     private var lastExpiryMilliseconds = 0
 
     init(_ random: SeededRandomness, _ plan: SessionPlan) {
-        (self.random, keys, staysAtLowLevel) = (random, plan.keys, plan.staysAtLowLevel)
+        (self.random, keys, usesPlainKeys) = (random, plan.keys, plan.usesPlainKeys)
         (shrinksLimits, expiringKey) = (plan.shrinksLimits, plan.expiringKey)
-        var absent: [Kind] = plan.staysAtLowLevel ? [.blockingPop, .publish] : []
+        var absent: [Kind] = plan.usesPlainKeys ? [.blockingPop, .publish] : []
         if !plan.shrinksLimits { absent.append(.take) }
         if plan.expiringKey == nil { absent.append(.expiry) }
         // In some seeds, one kind dominates. Only a steady stream of scripts keeps the leader executor busy, for example.
@@ -75,17 +75,17 @@ final class RequestMaker {
         let all = keys.keys(of: database)
         let tag = keys.tags[pick(all)]
         let slot = all.filter { keys.tags[$0] == tag }
-        let pool = staysAtLowLevel || random.chance(0.5) ? slot : all
+        let pool = usesPlainKeys || random.chance(0.5) ? slot : all
         switch kind {
         case .command, .select:
             let command = command(on: random.chance(0.9) ? pool : all)
-            let isAllowed = !staysAtLowLevel || [.mget, .mset, .del, .exists].contains(command.verb)
+            let isAllowed = !usesPlainKeys || [.mget, .mset, .del, .exists].contains(command.verb)
             return [alone(isAllowed ? command : self.command(on: slot))]
         case .reads:
             let key = pick(all)
             return (0..<2 + random.below(5)).map { _ in alone(read(random.chance(0.7) ? key : pick(all), pool)) }
-        case .transaction: return [transaction(on: pool, id: number(), hasScripts: !staysAtLowLevel)]
-        case .watchedTransaction: return watchedTransaction(on: pool, hasScripts: !staysAtLowLevel)
+        case .transaction: return [transaction(on: pool, id: number(), hasScripts: !usesPlainKeys)]
+        case .watchedTransaction: return watchedTransaction(on: pool, hasScripts: !usesPlainKeys)
         case .script: return [.step(script(on: pool))]
         case .sessionWrite:
             guard random.chance(0.6) else { return [alone(write(pick(slot), slot, isSimple: true))] }
@@ -130,8 +130,8 @@ final class RequestMaker {
     private func sequenced(on pool: [Int]) -> [ClientRequest] {
         switch random.below(8) {
         case 0, 1: [.step(script(on: pool))]
-        case 2: [transaction(on: pool, id: number(), hasScripts: !staysAtLowLevel)]
-        case 3 where !staysAtLowLevel: [alone(write(pick(pool), pool, isSimple: false)), alone(publish())]
+        case 2: [transaction(on: pool, id: number(), hasScripts: !usesPlainKeys)]
+        case 3 where !usesPlainKeys: [alone(write(pick(pool), pool, isSimple: false)), alone(publish())]
         default: [alone(command(on: pool))]
         }
     }
@@ -147,7 +147,7 @@ final class RequestMaker {
             if hasScripts, random.chance(0.1) { return script(on: pool) }
             return .command(command(on: pool, isSimple: !hasScripts))
         }
-        if !staysAtLowLevel, random.chance(0.1) { steps.insert(.command(publish()), at: id % (steps.count + 1)) }
+        if !usesPlainKeys, random.chance(0.1) { steps.insert(.command(publish()), at: id % (steps.count + 1)) }
         return .transaction(steps, id: id)
     }
 
@@ -173,7 +173,7 @@ final class RequestMaker {
                 ModelCommand(take, [key]), ModelCommand(give, [peer(of: key, pool)], [ModelCommand.previousReply]),
             ]
         }
-        if !staysAtLowLevel, random.chance(0.1) { commands.append(publish()) }
+        if !usesPlainKeys, random.chance(0.1) { commands.append(publish()) }
         return .script(commands, fails: random.chance(0.08))
     }
 

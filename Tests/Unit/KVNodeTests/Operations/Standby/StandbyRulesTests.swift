@@ -176,13 +176,12 @@ struct StandbyRulesTests {
         #expect(sample.regressedGroup(progress(5, 10), roster) == one, "no replica had been heard")
     }
 
-    @Test func `a notice for level 13 lacks only the newer fields`() throws {
+    @Test func `a notice keeps its fields and its bytes`() throws {
         var new = notice(one, at: 5)
         (new.horizon, new.replicas[0].storedIndex, new.replicas[0].hasConflict) = (9, 8, true)
         (new.pointIndexes, new.durablePointIndexes, new.isDispensable) = ([one: 4], [one: 3], true)
         #expect(try ProgressNotice(decoding: new.encoded) == new)
-        #expect(try ProgressNotice(decoding: new.encodedForLevel13) == notice(one, at: 5))
-        #expect(new.encodedForLevel13 == [0, 1, 1, 11, 5, 0, 0, 0, 0, 0])
+        #expect(new.encoded.starts(with: [0, 1, 1, 11, 5, 0, 0, 0, 0, 0, 9, 8, 1]))
     }
 
     @Test func `an entry that another node's point covers does not wait again, until a replica leaves`() {
@@ -355,12 +354,10 @@ struct StandbyRulesTests {
     }
 
     @Test(arguments: [nil, [:], [GroupID(1): [ReplicaID(11)]]] as [[GroupID: [ReplicaID]]?])
-    func `a poll for level 13 lacks only the newer fields`(released: [GroupID: [ReplicaID]]?) throws {
-        let old = StandbyPoll(rosterIndex: 3, report: StandbyReport(point: 9, lag: 2))
-        var new = old
+    func `a poll keeps its fields`(released: [GroupID: [ReplicaID]]?) throws {
+        var new = StandbyPoll(rosterIndex: 3, report: StandbyReport(point: 9, lag: 2))
         (new.report.conflict, new.report.isNeeded, new.report.releasedReplicas) = ("a", true, released)
         #expect(try StandbyPoll(decoding: new.encoded) == new)
-        #expect(try StandbyPoll(decoding: new.encodedForLevel13) == old)
     }
 
     // MARK: Settling
