@@ -112,8 +112,8 @@ enum Schema {
             \.cluster.featureLevel,
             String(FeatureLevel.newest),
             1...Int(FeatureLevel.newest),
-            "The feature level at which a new cluster starts; at least 3 if placement is on. It is read when the "
-                + "cluster is created. A value below \(FeatureLevel.floor) counts as \(FeatureLevel.floor)."
+            "The feature level at which a new cluster starts. It is read when the cluster is created. "
+                + "A value below \(FeatureLevel.floor) counts as \(FeatureLevel.floor)."
         ),
     ]
 

@@ -69,7 +69,7 @@ package enum ControllerCommand: Sendable, Equatable {
     case nodeReplaced(NodeID, by: NodeID, addresses: [String: String])
     /// These replicas have left their groups' configurations.
     case replicasGone([Replica])
-    /// Raises the feature level, which all members must support; older nodes are refused from then on.
+    /// Raises the feature level; nodes that do not support it are refused from then on.
     case levelRaised(UInt32)
     /// Adds a group on the nodes of the first data group.
     case groupAdded(GroupID)

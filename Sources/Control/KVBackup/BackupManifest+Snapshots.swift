@@ -34,7 +34,7 @@ extension BackupManifest {
         if snapshots.allSatisfy({ $0.replicas != nil }) { replicas = first.replicas }
         if snapshots.contains(where: \.hasEtcd) { includesEtcd = true }
         guard tablets.contains(where: { $0.slots != nil }) else { return }
-        (initialShardCount, shardCount) = ( shardCount, tablets.count)
+        (initialShardCount, shardCount) = (shardCount, tablets.count)
         for (position, group) in self.groups.enumerated() {
             for (number, tablet) in group.tablets.enumerated() {
                 self.groups[position].tablets[number].slots = coverage.slots(of: tablet.shard).map { .init($0) }

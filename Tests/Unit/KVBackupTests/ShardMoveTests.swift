@@ -29,7 +29,7 @@ struct ShardMoveTests {
         writes += [script.put(14, epoch: 2, in: 3), script.put(15, epoch: 3, in: 1)]
         try script.save()
         #expect(try script.folder.verify() == [] && script.folder.logObstacle() == nil)
-        #expect(try script.folder.logIndex()?.format == 2 && script.folder.servingGroups() == [1, 3])
+        #expect(try script.folder.servingGroups() == [1, 3])
         for time in stride(from: 10_000, through: script.timeMs, by: 10_000) {
             let expected = zip(LogIndex(11)..., writes).filter { $1.time <= time }.map(\.0)
             #expect(try script.restoredKeys(until: .time(time)) == expected, "\(time)")

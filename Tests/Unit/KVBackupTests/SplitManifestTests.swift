@@ -42,7 +42,7 @@ struct SplitManifestTests {
 
     @Test func `nodes with different maps supply each slot once, in a format that older releases refuse`() throws {
         let manifest = try BackupManifest(decoding: withGap.encoded(), "m")
-        #expect(manifest.format == 4 && manifest.shardCount == 3 && manifest.configuredShardCount == 2)
+        #expect(manifest.shardCount == 3 && manifest.configuredShardCount == 2)
         #expect(manifest.tablets.map(\.slots?.range) == [0..<8192, 8192..<9000, 9000..<16384])
         let refusal = #expect(throws: BackupError.self) {
             let _: BackupManifest = try ChecksummedJSON.decode(manifest.encoded(), formatMax: 3, "m")
@@ -55,7 +55,7 @@ struct SplitManifestTests {
         let snapshots = [moved, snapshot(of: 1, [0: nil], knowing: 2)]
         let manifest = BackupManifest(snapshots, createdAtMs: 1) { _, _ in [] }
         #expect(manifest.fault == nil && manifest.groups.map { $0.tablets.map(\.shard) } == [[0], [1]])
-        #expect(try manifest.format == 1 && !String(decoding: manifest.encoded(), as: UTF8.self).contains("slots"))
+        #expect(try !String(decoding: manifest.encoded(), as: UTF8.self).contains("slots"))
         #expect(ShardCoverage(snapshots).outdated == (half == 0 ? "slots 0-99" : "slots 100-8191"))
     }
 

@@ -102,7 +102,7 @@ struct SplitRestoreTests {
 
     @Test func `a restore has the shards of its time`() throws {
         let (first, second) = try splitTwice()
-        #expect(try script.folder.verify() == [] && script.folder.logIndex()?.format == 3)
+        #expect(try script.folder.verify() == [] && script.folder.logIndex()?.format == 4)
         #expect(try restore(until: nil) == [[], []])
         #expect(try restore(until: .time(first.time - 1)) == [["{b}1", "{c}1"], []])
         #expect(try script.saved.marks(in: "/new1").allSatisfy { $0.slots == nil })
@@ -110,7 +110,7 @@ struct SplitRestoreTests {
         #expect(try restore(until: .time(second.time - 1)) == [["{b}1"], [], ["{c}1", "{c}2"]])
         #expect(try restore(until: .committed) == Self.afterTwoSplits)
         let state = try controllerState()
-        #expect(state.featureLevel == 11 && state.shardMap?.ranges == ShardRanges(initialCount: 2, cuts: [4096, 6144]))
+        #expect(state.featureLevel == 14 && state.shardMap?.ranges == ShardRanges(initialCount: 2, cuts: [4096, 6144]))
     }
 
     @Test func `the lost log of an upper half is named`() throws {

@@ -57,7 +57,7 @@ import Testing
         ]
         for (command, text) in cases {
             let batch = command.request(in: MemoryEtcdRows.slot)
-            #expect(batch.bytes == hex(text) )
+            #expect(batch.bytes == hex(text))
         }
     }
 

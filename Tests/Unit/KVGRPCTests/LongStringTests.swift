@@ -13,7 +13,9 @@ import Testing
 private let long = (0..<5_000).map { "\($0)," }.joined()
 
 /// With pages of 16 bytes, a string of over 8 KiB is read in parts.
-private func makeService() -> FakeService { FakeService(limits: RequestLimits(pageSize: StringPageSize(shift: 4) ?? .standard)) }
+private func makeService() -> FakeService {
+    FakeService(limits: RequestLimits(pageSize: StringPageSize(shift: 4) ?? .standard))
+}
 
 @Suite(.timeLimit(.minutes(5))) struct LongStringTests {
     @Test func `a string that is stored and read in parts arrives whole`() async throws {

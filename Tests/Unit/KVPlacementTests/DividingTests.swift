@@ -38,7 +38,7 @@ import Testing
     @Test func `the question omits the costs`() throws {
         let situation = try grownAfterTransaction(.ask).situation
         let question = try #require(situation.noteOnDividing)
-        #expect(!question.contains(DividingCosts.text) )
+        #expect(!question.contains(DividingCosts.text))
     }
 
     @Test func `a request over several slots counts for a week`() throws {

@@ -26,7 +26,7 @@ import Testing
             cluster.add(String(zone))
             cluster.settle()
         }
-        #expect(cluster.shardBytes.count == 16 )
+        #expect(cluster.shardBytes.count == 16)
     }
 
     @Test(arguments: ["---", "abc"], [(0, 1_024), (3, 1_024), (20, gibibyte), (0, gibibyte)] as [(Int, UInt64)])

@@ -326,7 +326,7 @@ extension ModelCluster {
     @Test func `a standby turns placement on only if no replica is lost by that`() throws {
         var cluster = try ModelCluster("abc", replicas: nil)
         try cluster.order(.zones(.standby(["s"])))
-        #expect(cluster.state.placement?.replicas == 3 )
+        #expect(cluster.state.placement?.replicas == 3)
         for (zones, layout) in [("abcss", "abc+s"), ("abcdes", "abcde+s")] {
             cluster = try ModelCluster(zones, shards: 2, replicas: nil)
             try cluster.order(.zones(.standby(["s"])))

@@ -30,7 +30,7 @@ struct SequenceFormatTests {
         let batch = joined(reads("foo"), reads(""))
         let expected: [UInt8] = [45, 0, 0x96, 0x2f, 0, 8, 1, 0, 0x96, 0x2f, 3, 0x66, 0x6f, 0x6f, 5, 1, 0, 0, 0, 0]
         #expect(batch.bytes == expected)
-        #expect(batch.items.count == 1 )
+        #expect(batch.items.count == 1)
     }
 
     @Test(arguments: [false, true])

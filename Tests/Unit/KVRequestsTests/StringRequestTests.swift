@@ -18,7 +18,7 @@ import Testing
     }
 
     private func put(_ value: [UInt8], owner: UInt64 = 0) -> RequestBatch {
-        batch( owner: owner) { batch, key in value.withUnsafeBytes { batch.put(key, $0, tag: 0) } }
+        batch(owner: owner) { batch, key in value.withUnsafeBytes { batch.put(key, $0, tag: 0) } }
     }
 
     private func command(
@@ -45,7 +45,7 @@ import Testing
         try append.bytes.withUnsafeBytes {
             let request = try Request($0)
             #expect(
-                request.strings == Self.rules && request.value.map(Array.init) == Self.key 
+                request.strings == Self.rules && request.value.map(Array.init) == Self.key
             )
         }
     }
@@ -67,7 +67,7 @@ import Testing
 
     @Test(arguments: [CollectionCommand.setbit, .load])
     func `a command with too few arguments is refused without a trap`(_ name: CollectionCommand) {
-        #expect(throws: DecodingError.self) { try flags(command(name, "key", level: 12)) }
+        #expect(throws: DecodingError.self) { try flags(command(name, "key")) }
     }
 
     @Test func `only the owner's reference counts as an upload, and only in its slot`() throws {

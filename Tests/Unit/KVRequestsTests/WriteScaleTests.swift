@@ -16,9 +16,8 @@ struct WriteScaleTests {
     }
 
     @Test func `a bit command weighs as much as its bitmap, once`() {
-        #expect(weights((.setbit, "a 800000 1"), (.setbit, "a 5 1"), (.setbit, "a 800080 1")) == [100_001, 0, 10])
-        #expect(weights((.setbit, "large 0 1"), (.bitop, "OR to large a")) == [500_000, 500_000])
-        #expect(weights((.bitfield, "a GET u8 9999999 set u16 #50000 1")) == [100_002])
+        #expect(weights((.setbit, "large 0 1"), (.setbit, "large 5 1")) == [500_000, 0])
+        #expect(weights((.setbit, "a 800000 1"), (.bitop, "OR to large a")) == [0, 500_000])
     }
 
     @Test func `a comparison weighs as much as the stored string`() {

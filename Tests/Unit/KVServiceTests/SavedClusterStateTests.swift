@@ -17,9 +17,9 @@ import Testing
         #expect(try command.encoded.withUnsafeBytes { try AccessCommand($0) } == command)
         #expect(access.apply(command) == .applied)
         #expect(access.encoded == [3, 0, 2, 1, 1, 98, 0, 1, 104, 1, 0, 0, 0, 1])
-        #expect(try  decoded(access) == access)
+        #expect(try decoded(access) == access)
         #expect(access.apply(.allowBackups("b", false)) == .applied)
-        #expect(access.encoded.first == 1 )
+        #expect(access.encoded.first == 1)
     }
 
     @Test(arguments: [("+@read", true), ("-@all", true), ("resetpass", true), ("off", true), ("reset", false)])

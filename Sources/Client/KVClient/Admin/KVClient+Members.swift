@@ -130,7 +130,7 @@ extension KVClient {
 
     /// Raises the cluster's feature level to the highest that its release supports; returns false if it was there.
     ///
-    /// Earlier releases can then neither open the data nor join.
+    /// Releases below that level can then neither open the data nor join.
     /// - Throws: `ClientError`; `.httpStatus(409, …)` if a member is down or runs an earlier release.
     @discardableResult
     public func finishUpgrade() async throws(ClientError) -> Bool {

@@ -72,8 +72,7 @@ package struct DuplicateProcesses {
         var caller = known ?? Caller(hello: hello, original: connected, calledAt: now)
         caller.calledFor += min(now - caller.calledAt, Self.stepNanosecondsMax)
         caller.calledAt = now
-        // All processes of older versions report the process id 0. If such a process were marked as a copy, the real
-        // node would also be refused after a restart.
+        // A process without an id cannot be told from the real node after a restart.
         caller.isCopy = caller.calledFor >= proofNanoseconds && hello.process != 0
         if callers[key] != nil || callers.count < Self.countMax { callers[key] = caller }
         return caller.isCopy ? .copy : .waits

@@ -46,7 +46,7 @@ package final class OpenAnswers: @unchecked Sendable {
         let handle: AnswerHandle
         let reader: NodeID
         var until: UInt64
-        /// False for an older release, which sends no notices.
+        /// False until the reader has sent a notice.
         var isRenewed = false
     }
 
@@ -189,7 +189,7 @@ package final class OpenAnswers: @unchecked Sendable {
         return Array(bytes[offset...].prefix(limits.messagePartBytes))
     }
 
-    /// Treats a part as a renewal; the last part ends the lease of a node that sends no notices.
+    /// Treats a part as a renewal; the last part ends the lease of a reader that has sent no notice.
     func notePart(of id: Int64, isLast: Bool) {
         let until = leaseEnd
         entries[id]?.lease?.until = until

@@ -24,7 +24,7 @@ package enum ProxyFormat {
     /// The maximum size of a request's flags, connection and length.
     package static let overheadBytesMax = 1 + 4 + 5
 
-    /// No batch has this many requests, so older releases ignore a reply with this tag.
+    /// No batch has this many requests.
     static let positionTag: UInt64 = 1 << 27
     static let consistencyMask: UInt8 = 3
     static let joinsPrevious: UInt8 = 4

@@ -50,7 +50,7 @@ package final class KeyspaceKeepers: @unchecked Sendable {
     /// Finds new keyspaces in the `visited` replicas, and ticks the keepers of all known keyspaces.
     package func tick(visiting visited: [GroupReplica]) {
         assert(router.core.home.isCurrentOrIdle)
-        guard  router.core.lifecycle.retirement == nil else {
+        guard router.core.lifecycle.retirement == nil else {
             return wakeWaiters()
         }
         var numbers = Set(keepers.keys)

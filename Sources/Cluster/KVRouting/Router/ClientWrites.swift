@@ -68,7 +68,7 @@ final class ClientWrites {
     }
 
     /// Routes a line's writes until one has to wait.
-    private func advance(_ line: HeldWrites.Line,  at router: Router) {
+    private func advance(_ line: HeldWrites.Line, at router: Router) {
         var scale = WriteScale()
         while let run = held.first(in: line) {
             if run.reason == .formerLeader {
@@ -80,9 +80,9 @@ final class ClientWrites {
                 router.core.turnEnd.ask()
                 continue
             }
-            guard run.reason == .earlierWrite  else { return }
+            guard run.reason == .earlierWrite else { return }
             do {
-                guard try reserveMemory(for: run, on: &scale,  at: router) else { return }
+                guard try reserveMemory(for: run, on: &scale, at: router) else { return }
                 held.release(run)
                 router.routeAdmitted(run.batch, to: run.sink)
             } catch {

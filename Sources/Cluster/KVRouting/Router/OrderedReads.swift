@@ -109,7 +109,7 @@ final class OrderedReads: ReplySink, @unchecked Sendable {
 
     /// Counts the next read as answered, unless it saw too old a state.
     ///
-    /// Errors and the replies of older releases have no position, and are always accepted.
+    /// Errors have no position, and are always accepted.
     @inline(__always)
     private func accepts(_ position: ReadPosition?) -> Bool {
         if let position {

@@ -9,7 +9,13 @@ import Logging
 
 /// Routes each request to the group that owns the request's shard, either locally or on another node.
 ///
-/// The routing rules are in `Route`.
+/// The routing rules are in `Route`. Invariants:
+/// 1. An unanswered request is in one place: `writes`, `parking`, `proxies`, `memory` or a local replica.
+/// 2. A write is neither submitted nor forwarded while a former leader has earlier writes of its client.
+/// 3. A request that another node has forwarded is served here or sent back, so none travels in a circle.
+/// 4. Below the floor of the feature levels, no request of this node's clients is served or forwarded.
+/// 5. A request is submitted only to the group that owns its shard in this node's map.
+/// 6. A write that a leader may have logged is never sent again.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class Router: @unchecked Sendable {
@@ -154,6 +160,7 @@ package final class Router: @unchecked Sendable {
     ) -> Route {
         let (bytes, item) = (request.bytes, request.item)
         let route = Route.decide(facts(for: request, sink: origin.sink, isRetry: isRetry, id, group))
+        assert(keepsInvariants(route, of: item, from: origin), "\(route) for \(item)")
         if let barrier, route == .submit || route == .readAtFollower {
             group?.resume(request, origin: origin, after: barrier)
             return route
@@ -193,6 +200,15 @@ package final class Router: @unchecked Sendable {
         return route
     }
 
+    private func keepsInvariants(_ route: Route, of item: RequestBatch.Item, from origin: Origin) -> Bool {
+        switch route {
+        case .forward where item.isForwarded: false
+        case .forward, .submit, .readAtFollower, .readStale:
+            !(item.isWrite && proxies.isBehind(origin.sink)) && (item.isForwarded || !core.cluster.isBelowFloor)
+        default: true
+        }
+    }
+
     /// A part is never refused for lack of room, because each open answer has only one part under way.
     @inline(never)
     private func continueAnswer(_ request: RoutedRequest, of group: GroupID, origin: Origin) {
@@ -210,6 +226,7 @@ package final class Router: @unchecked Sendable {
 
     @inline(__always)
     func submit(_ request: RoutedRequest, origin: Origin, asLeaderOf group: GroupReplica) {
+        assert(core.cluster.shardMap.owner(of: request.shard).group == group.id, "invariant 5")
         group.servedCost &+= slotLoad.count(request.item)
         group.submit(request, origin: origin)
     }
@@ -234,13 +251,15 @@ package final class Router: @unchecked Sendable {
 
     /// Whether no request is waiting for a retry or a timeout, in which case the router needs no timer ticks.
     package var isIdle: Bool {
-        parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0 && !writes.hasTimeouts
+        parking.parkedCount(.leader) == 0 && parking.parkedCount(.shard) == 0 && proxies.count == 0
+            && !writes.hasTimeouts
             && core.host.answers.isIdle
     }
 
     /// Ends the parked and forwarded requests whose time is up.
     package func expireRequests(at now: UInt64) {
         assert(core.home.isCurrentOrIdle)
+        assert(proxies.isConsistent, "invariants 1 and 2")
         parking.expireParked(at: now)
         writes.failFollowers(dueBy: now, at: self, with: core.leaders.unservedError(of:))
         parts.expire(at: now)
@@ -417,7 +436,7 @@ package final class Router: @unchecked Sendable {
             return memory.read(proxies.bytes(id, item), item, replyBytes: bytes, for: origin.sink, origin.tag, at: self)
         }
         if reply.error?.code == .notLeader || reply.error?.code == .unavailable {
-            // Only the target has the rest of an answer. 
+            // Only the target has the rest of an answer.
             if proxies.operation(id, position) == .readOn, let (origin, item) = proxies.answer(id, position) {
                 return origin.fail(PartReader.lost(proxies.bytes(id, item).withUnsafeBytes(Self.cursor)))
             }
@@ -445,6 +464,7 @@ package final class Router: @unchecked Sendable {
         {
             // Retry in two cases: a GET whose reply was too large to send with the rest of its batch, and a read that
             // the leader treated as a write.
+            assert(!item.isWrite, "invariant 6")
             proxies.bytes(id, item).withUnsafeBytes { route($0, item: item, origin: origin, isRetry: true) }
             core.turnEnd.ask()
         } else if reply.error?.code == .moving {

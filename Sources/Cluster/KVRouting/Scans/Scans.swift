@@ -113,7 +113,7 @@ package final class Scans: @unchecked Sendable {
             let shards = ranges.shards.filter { slots?.overlaps(ranges.slots(of: $0)) ?? true }
             var query = ShardQuery(scan: scan, consistency: consistency, shards: shards, censusPrefix: censusPrefix)
             query.audience = audience
-            query.mayEstimate = mayEstimate 
+            query.mayEstimate = mayEstimate
             for shard in shards { query.markedSlots[shard] = ranges.markedSlots(of: shard) }
             let deadline = deadline ?? core.clock.monotonicNanoseconds + core.settings.shardWaitNanoseconds
             // After a split, start over with the new shards.

@@ -11,7 +11,7 @@ package struct ShardQuery: Sendable, Equatable {
     var shards: [ShardID]
     /// If set, the keys with this prefix are counted separately for each database.
     ///
-    /// If nil, the query asks for a single total, which nodes of earlier versions also support.
+    /// If nil, the query asks for a single total.
     var censusPrefix: [UInt8]?
     /// Whether a node may estimate a count of all keys, if it has much data.
     var mayEstimate = false

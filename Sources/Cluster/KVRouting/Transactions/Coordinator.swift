@@ -10,6 +10,12 @@ package import KVShard
 /// Each new coordinator gets a higher *generation* number from shard 0's log, and only the newest generation can
 /// commit. Safety therefore does not depend on this node still being the leader. See docs/design/transactions.md.
 ///
+/// Invariants:
+/// 1. At most one round runs, and its id is higher than that of every earlier round of this node.
+/// 2. A job is in one place: `listings`, `queue`, the running round or `finisher`.
+/// 3. A job succeeds only in a round whose decision is committed, and runs again only after one that cannot commit.
+/// 4. After a decision with an unknown outcome, the next round has a new generation.
+///
 /// SENDABLE: touched on the home scheduler only.
 package final class Coordinator: @unchecked Sendable {
     private enum Phase {
@@ -36,6 +42,8 @@ package final class Coordinator: @unchecked Sendable {
     /// The last round of this node's generation; nil if the node must begin a new generation.
     private var lastRound: RoundID?
     private var newestGeneration: UInt64 = 0
+    /// The id of the last round that has begun, in any generation.
+    private var newestRound = RoundID()
     /// When the running round began, or last told its jobs' nodes to keep waiting; in monotonic nanoseconds.
     private var lastSignOfLife: UInt64 = 0
     private var hints = PageHints()
@@ -231,6 +239,8 @@ package final class Coordinator: @unchecked Sendable {
         let jobs = queue.takeRound(for: work) { $0.deadline > now && canRun($0) }
         guard !jobs.isEmpty else { return }
         let id = previous.next(withSequence: jobs.contains(where: \.isSequence))
+        assert(id > newestRound, "invariant 1")
+        newestRound = id
         let round = TransactionRound(id, jobs, work, core.cluster.shardMap.ranges, core.host, calls, canRun: canRun) {
             [weak self] in
             self?.ended($0, $1)
@@ -245,6 +255,7 @@ package final class Coordinator: @unchecked Sendable {
         let deadline = core.clock.monotonicNanoseconds + core.settings.leaderWaitNanoseconds
         calls.send(command, to: .ofCoordinator, repeatingUntil: deadline) { [weak self] answer in
             guard let self else { return }
+            guard case .beginning = phase else { preconditionFailure("invariant 1") }
             phase = .idle
             switch answer {
             case .success(let reply): lastRound = RoundID(generation: reply.version)
@@ -257,6 +268,7 @@ package final class Coordinator: @unchecked Sendable {
     }
 
     private func ended(_ round: TransactionRound, _ ending: TransactionRound.Ending) {
+        guard case .running(let running) = phase, running === round else { preconditionFailure("invariant 1") }
         phase = .idle
         core.turnEnd.ask()
         counters.passes += UInt64(round.passCount)
@@ -264,6 +276,7 @@ package final class Coordinator: @unchecked Sendable {
         queue.putBack(round.deferred)
         switch ending {
         case .committed(let result):
+            assert(result.outcomes.count >= round.jobs.count, "invariant 3")
             counters.committedRounds += 1
             counters.jobs += UInt64(round.jobs.count)
             counters.committedOptionalSequences += UInt64(round.jobs.count(where: \.isOptional))

@@ -98,6 +98,7 @@ struct JobQueue {
                 break
             }
         }
+        assert(count > 0 || bytes == 0, "the size of a waiting job has changed")
         return taken
     }
 }

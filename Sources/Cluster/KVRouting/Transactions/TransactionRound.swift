@@ -12,6 +12,11 @@ import Synchronization
 ///         ▲─── missed ──┘
 /// ```
 ///
+/// Invariants:
+/// 1. A pass runs, and the decision is sent, only while no call to a shard is open.
+/// 2. The decision is sent at most once, and names only shards that the round has locked.
+/// 3. Once the decision is sent, only its answer ends the round. The round ends once, and then calls no shard.
+///
 /// SENDABLE: touched on the home scheduler only; during a pass, `work` belongs to a worker.
 final class TransactionRound: @unchecked Sendable {
     enum Ending {
@@ -28,6 +33,8 @@ final class TransactionRound: @unchecked Sendable {
         /// The decision may or may not be committed; the shards' leaders will find out.
         case unknown(ServiceError, RoundWork.PassResult)
     }
+
+    private enum Stage { case running, deciding, ended }
 
     /// The maximum total size of the write sets in a decision.
     ///
@@ -48,6 +55,7 @@ final class TransactionRound: @unchecked Sendable {
     private let completion: (TransactionRound, Ending) -> Void
     /// The unanswered call to each shard; empty during a pass and while the round decides.
     private var open: [ShardID: UInt64] = [:]
+    private var stage = Stage.running
     private var lastProgress: UInt64 = 0
     private var result = RoundWork.PassResult()
     /// Whether a pass waits for a worker; the thread that clears it owns `work`.
@@ -86,12 +94,15 @@ final class TransactionRound: @unchecked Sendable {
         end(.givenUp(silent: open.keys.ordered()))
     }
 
-    private func end(_ ending: Ending) {
+    private func end(_ ending: Ending, from expected: Stage = .running) {
+        assert(stage == expected, "invariant 3: \(stage)")
+        stage = .ended
         for call in exchange(&open, with: [:]).values { calls.cancel(call) }
         completion(self, ending)
     }
 
     private func call(_ shard: ShardID, _ step: RoundCommand.Step, then next: @escaping (OwnedReply) throws -> Void) {
+        assert(stage == .running && open[shard] == nil, "invariant 3: \(stage)")
         lastProgress = host.clock.monotonicNanoseconds
         open[shard] = calls.send(RoundCommand(id, step), to: shard, repeatingUntil: .max) { [self] answer in
             (open[shard], lastProgress) = (nil, host.clock.monotonicNanoseconds)
@@ -158,6 +169,7 @@ final class TransactionRound: @unchecked Sendable {
     private func claimQueuedPass() -> Bool { isPassQueued.exchange(false, ordering: .acquiringAndReleasing) }
 
     private func runPass() {
+        assert(stage == .running && open.isEmpty, "invariant 1")
         passCount += 1
         let requests = jobs.map { ($0.request, $0.seed) }
         let writers = jobs.contains { $0.origin.writers != nil } ? jobs.map(\.origin.writers) : []
@@ -258,15 +270,23 @@ final class TransactionRound: @unchecked Sendable {
         if work.inputs.plantedBugs.contains(.readsWithoutDecision), result.shares.allSatisfy({ $0.writes == nil }) {
             return end(.committed(result))
         }
+        assert(stage == .running && open.isEmpty, "invariants 1 and 2")
+        assert(
+            result.shares.allSatisfy { share in work.participants.contains { $0.shard == share.shard && $0.wasAsked } },
+            "invariant 2"
+        )
+        stage = .deciding
         // Send the decision only once. A retry would report the round as closed even if the first attempt had committed
         // it.
         calls.send(RoundCommand(id, .decide(result.shares)), to: .ofCoordinator, repeatingUntil: nil) { [self] answer in
-            switch answer {
-            case .success(let reply):
-                end(reply.outcome == .done ? .committed(result) : .closed(generation: reply.version))
-            case .failure(let error) where error.isRetryable && error.code != .timeout: end(.failed(error, nil))
-            case .failure(let error): end(.unknown(ServiceError(.unknownOutcome, error.message), result))
-            }
+            let ending: Ending =
+                switch answer {
+                case .success(let reply):
+                    reply.outcome == .done ? .committed(result) : .closed(generation: reply.version)
+                case .failure(let error) where error.isRetryable && error.code != .timeout: .failed(error, nil)
+                case .failure(let error): .unknown(ServiceError(.unknownOutcome, error.message), result)
+                }
+            end(ending, from: .deciding)
         }
     }
 }

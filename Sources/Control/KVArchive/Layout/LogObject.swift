@@ -67,7 +67,7 @@ package struct LogObject: Sendable {
     }
 
     package var encoded: [UInt8] {
-        var bytes =  ArchiveFormat.logMagic
+        var bytes = ArchiveFormat.logMagic
         for page in pages { page.append(to: &bytes) }
         return bytes
     }

@@ -47,7 +47,9 @@ package final class StatusReporter: @unchecked Sendable {
         )
         status.isRemoved = core.lifecycle.isRemoved
         if core.controller.state.cluster != nil {
-            (status.featureLevel, status.featureLevelMax) = (core.controller.state.featureLevel, core.settings.featureLevel)
+            (status.featureLevel, status.featureLevelMax) = (
+                core.controller.state.featureLevel, core.settings.featureLevel
+            )
         }
         status.standbyNodes = core.cluster.sites.standby.ordered().map(\.description)
         status.silentStandbyNodes = core.cluster.silentStandbyNodes.ordered().map(\.description)

@@ -39,7 +39,7 @@ final class QuorumCheck: @unchecked Sendable {
     ///
     /// This waits until the groups' leaders have reported their followers' progress. It also waits for all peers to
     /// answer, unless the `passes` closure says that the check succeeds without the remaining peers. The wait has a
-    /// timeout, because leaders that run an older release never report progress.
+    /// timeout, because a leader may never report.
     func callRoll(
         until passes: @escaping @Sendable (_ silent: Set<NodeID>) -> Bool,
         then completion: @escaping @Sendable (_ silent: Set<NodeID>) -> Void

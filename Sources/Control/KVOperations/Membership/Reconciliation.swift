@@ -52,7 +52,7 @@ package final class Reconciliation: @unchecked Sendable {
         // Without a working replica of group 0, this node does not know the desired state.
         if let control = core.groups[.controller], control.stopReason != nil || control.quarantine != nil { return }
         if let group = core.groups[.controller], group.isLeader, !group.hasControlInFlight, !group.isTransferring {
-            if let command = announcement()  {
+            if let command = announcement() {
                 group.proposeControl(command.encoded)
             } else if !isCheckingDepartures {
                 reportDepartures()

@@ -59,7 +59,7 @@ struct SummaryPolls {
             if case .failure(let error) = answer, error.code == .timeout {
                 known[peer]?.isSilent = true
             } else {
-                // There is no summary if the connection was lost, or if the peer runs an older version.
+                // There is no summary if the connection was lost.
                 known[peer]?.summary = try? NodeSummary(decoding: answer.get())
                 known[peer]?.isSilent = false
             }

@@ -78,9 +78,12 @@ struct ClusterRebuild {
         plan.ballot = ballot
         plan.term = RecoveryTerms.first(after: members.surveys.flatMap(\.replicas.values).map(\.term).max() ?? 0)
         plan.firstNewReplica = state.placement == nil ? 0 : layout.firstNewReplica
-        
+
         // Repeating the first command changes nothing, but takes the log past all others, so that they accept its snapshot.
-        let raises = repeatElement(ControllerCommand.levelRaised(FeatureLevel.floor).encoded, count: 1 + Int(controllerLead))
+        let raises = repeatElement(
+            ControllerCommand.levelRaised(FeatureLevel.floor).encoded,
+            count: 1 + Int(controllerLead)
+        )
         plan.commands = raises + [ControllerCommand.clusterRecovered(layout).encoded]
         return plan
     }

@@ -91,7 +91,8 @@ struct MissedSplits {
         while let ranges = state.shardMap?.ranges, ranges.count < shardCountMin || state.plannedSplit != nil {
             guard let split = split(after: ranges, planned: state.plannedSplit) else { return nil }
             let steps: [ControllerCommand] = [
-                .levelRaised(FeatureLevel.floor), .splitPlanned(split.shard, cut: split.cut), .shardSplit(cut: split.cut),
+                .levelRaised(FeatureLevel.floor), .splitPlanned(split.shard, cut: split.cut),
+                .shardSplit(cut: split.cut),
             ]
             for step in steps {
                 let outcome = state.apply(step)

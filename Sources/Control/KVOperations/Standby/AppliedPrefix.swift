@@ -58,6 +58,7 @@ struct SyncedPrefix {
     var isSynced: Bool { unsynced.isEmpty }
 
     mutating func add(_ prefix: AppliedPrefix) {
+        assert(prefix.index > newest.index, "invariant 2 of CauseGate")
         if unsynced.count == Self.unsyncedMax { unsynced.removeLast() }
         unsynced.append(prefix)
     }

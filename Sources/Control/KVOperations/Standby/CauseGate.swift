@@ -10,6 +10,11 @@ import Logging
 ///
 /// It also keeps the replicas from following a leader that has lost entries, and from discarding the only copy of a shard.
 ///
+/// Invariants:
+/// 1. A wait is given up only under a doubt; see `StandbyLedger`.
+/// 2. A replica announces only a prefix that it would apply again after a crash, and that prefix never shrinks.
+/// 3. A replica waits only at the last entry that it has examined.
+///
 /// SENDABLE: touched on the home scheduler only.
 final class CauseGate: ApplyGate, @unchecked Sendable {
     /// The state of one local standby replica.
@@ -108,6 +113,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
         guard ends.isEmpty || entry.index <= ends[group.id] ?? .max else { return false }
         let track = track(group)
         if entry.index != track.examined { examine(entry, of: group.id, track) }
+        assert(track.wait?.index ?? entry.index == entry.index, "invariant 3")
         while let cause = track.wait?.causes.last {
             guard isMet(cause) || progress.hasApplied(entry.index, of: group.id) || skips(cause) else { return false }
             track.wait?.causes.removeLast()
@@ -269,6 +275,7 @@ final class CauseGate: ApplyGate, @unchecked Sendable {
             track.prefix.add(prefix)
         }
         let hasGrown = track.prefix.advance(syncedCommit: group.syncedCommitIndex)
+        assert(track.prefix.announced.index <= group.syncedCommitIndex, "invariant 2")
         let stored = exchange(&track.storedIndex, with: group.syncedCommitIndex)
         if !track.prefix.isSynced || track.storedIndex < group.commitIndex { group.logCommit() }
         return hasGrown || track.storedIndex > stored

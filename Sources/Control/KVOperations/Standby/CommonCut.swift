@@ -30,7 +30,7 @@ final class CommonCut: @unchecked Sendable {
     ///
     /// A standby without a recovery point has nothing to protect, and may lack whole groups for a long time.
     var isWaived: Bool {
-        store.record.doubt != nil && (givenUpAt != nil || store.record.point == nil )
+        store.record.doubt != nil && (givenUpAt != nil || store.record.point == nil)
     }
 
     /// Follows the ledger's horizon.
@@ -41,6 +41,7 @@ final class CommonCut: @unchecked Sendable {
         if let givenUpAt, store.ledger.storedAskedAt > givenUpAt { self.givenUpAt = nil }
         guard isPending, !exchange(&isSaving, with: true) else { return }
         store.save { [self, horizon = store.record.horizon] in
+            assert((durableHorizon...store.record.horizon).contains(horizon), "invariant 3 of StandbyLedger")
             (isSaving, durableHorizon) = (false, horizon)
             onChange()
             advance()

@@ -188,7 +188,7 @@ final class StandbyFollower: @unchecked Sendable {
         store.saveIfDue()
         let report = report
         announce(isDispensable: !report.isNeeded && !holdsData)
-        if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp 
+        if hasAdvanced || gate.awaitsHorizon || gate.hasGivenUp
             || tickCount % Self.idleTicks == 0
             || report.inconsistency != polledReport.inconsistency || report.isNeeded != polledReport.isNeeded
             || report.releasedReplicas != polledReport.releasedReplicas

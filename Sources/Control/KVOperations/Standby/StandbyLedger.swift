@@ -27,6 +27,12 @@ struct StandbyRecord: Sendable, Equatable {
 ///
 /// All causes of an applied entry were committed before it. So a doubt ends once the standby has applied the indexes of
 /// a poll that began after the doubt. Both moments are on this node's monotonic clock.
+///
+/// Invariants:
+/// 1. An entry is applied without its causes only while a doubt is recorded, and each such entry renews the doubt.
+/// 2. The goals are in the order of their polls, and all are later than the poll of the recovery point.
+/// 3. The horizon never falls.
+/// 4. A point is either recorded or withdrawn, never both.
 struct StandbyLedger {
     static let goalsMax = 32
 
@@ -59,7 +65,10 @@ struct StandbyLedger {
     }
 
     /// Records that another entry was applied without its cause.
-    mutating func renewDoubt(at now: UInt64) { doubtRenewedAt = now }
+    mutating func renewDoubt(at now: UInt64) {
+        assert(record.doubt != nil, "invariant 1")
+        doubtRenewedAt = now
+    }
 
     /// Takes a newer roster; `progress` must already follow it.
     mutating func adopt(_ roster: StandbyRoster, on node: NodeID, _ progress: StandbyProgress, at now: UInt64) {
@@ -146,6 +155,7 @@ struct StandbyLedger {
     /// Moves the recovery point to the newest goal that the standby has reached.
     mutating func advance(_ progress: StandbyProgress, bugs: PlantedBugs = []) {
         let excused = bugs.contains(.pointIgnoresLaggingGroup) ? 1 : 0
+        defer { assert(keepsInvariants) }
         raiseHorizon(progress)
         judgeLoss(progress)
         let open = goals.prefix { !isSuspended || $0.askedAt <= storedAskedAt }
@@ -156,6 +166,11 @@ struct StandbyLedger {
         (pointAskedAt, record.point, withdrawnPoint, record.loss) = (goals[last].askedAt, goals[last].point, nil, nil)
         if goals[last].askedAt > doubtRenewedAt { record.doubt = nil }
         goals.removeFirst(last + 1)
+    }
+
+    private var keepsInvariants: Bool {
+        let times = [pointAskedAt ?? 0] + goals.map(\.askedAt)
+        return zip(times, times.dropFirst()).allSatisfy(<) && (record.point == nil || withdrawnPoint == nil)
     }
 
     func succession(_ progress: StandbyProgress) -> StandbySuccession {

@@ -31,7 +31,7 @@ extension PlacementCycle {
         memory.oversizedSince = splitNeeds.oversizedSince
         // If the group of the planned split has no leader, no split can proceed. Balancing must then not wait for
         // splits.
-        guard  splittingGroup.map({ $0.leader != nil }) ?? true else { return }
+        guard splittingGroup.map({ $0.leader != nil }) ?? true else { return }
         awaitsSmallerGroups =
             splittingGroup.map { $0.shards.count == 1 } == true
             || splitNeeds.due.contains { $0.isForBalance && lastingObstacle(to: $0) == nil }

@@ -26,7 +26,7 @@ package struct CollectionCall {
             let key = try? reader.readLengthPrefixed(), key.count <= Limits.keyBytesMax
         else { return nil }
         header = CollectionHeader(command, packedElementsMax: packedElementsMax, seed: seed)
-        flags =  command.mayTrim ? .trimsInPlace : []
+        flags = command.mayTrim ? .trimsInPlace : []
         (self.key, slot, self.encodedArguments) = (key, Slot(key: key), encodedArguments)
     }
 

@@ -16,7 +16,7 @@ package struct ShardLayout: Sendable {
 }
 
 extension ServiceError {
-    /// Do not reword this: `isApart` recognizes errors by this suffix, including errors from older nodes.
+    /// Do not reword this: `isApart` recognizes errors by this suffix, including errors from other nodes.
     private static let apartAdvice = "give them a common {tag}, which keeps keys together"
 
     /// The error for two keys in different groups.

@@ -38,7 +38,7 @@ extension Reply {
 package enum AtomicRoute: Equatable, Sendable {
     /// The requests are in one slot, and run as one transaction without a trial.
     case transaction
-    /// The leader executor tries the requests, and logs the writes unchanged. 
+    /// The leader executor tries the requests, and logs the writes unchanged.
     case tried
     /// The leader executor or the coordinator runs the requests.
     case computed

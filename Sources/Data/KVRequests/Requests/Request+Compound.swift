@@ -177,7 +177,6 @@ extension Request {
     /// Whether this is a read-only transaction, possibly with conditions, that bypasses the log.
     ///
     /// The caller opts in by setting the `allOrNothing` flag, if the reads need not be ordered after writes in flight.
-    /// A leader that runs an older release logs the transaction anyway, and gives the same reply.
     package var isUnloggedTransaction: Bool {
         guard case .transaction(let bytes) = body, flags.contains(.allOrNothing) else { return false }
         var reader = ByteReader(bytes)

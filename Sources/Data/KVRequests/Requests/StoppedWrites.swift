@@ -37,7 +37,7 @@ extension RequestBatch {
     @inline(__always)
     package var lastMayMeetLimit: Bool {
         guard let item = items.last else { return false }
-        if item.length >= Self.largeWriteBytes  { return true }
+        if item.length >= Self.largeWriteBytes { return true }
         return withRequest(item) { Self.mayMeetLimit($0, item.operation) }
     }
 

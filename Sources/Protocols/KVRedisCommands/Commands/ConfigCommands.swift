@@ -209,7 +209,7 @@ struct ConfigCommands: CommandHandlers {
             changes.append { [shared, loop] in shared.oversight.dataLimit.set(bytes, for: shared, on: loop.eventLoop) }
         }
         let mayBeOutdated =
-             !session.destination.isCapturing
+            !session.destination.isCapturing
         if limits.concernsCluster(rules, mayBeOutdated: mayBeOutdated) { return try changeRules(limits, then: changes) }
         for change in changes { change() }
         if named.contains(EvictionSettings.limitName) || named.contains(ReplicaMinimum.setting) {

@@ -309,7 +309,9 @@ struct StringCommands: CommandHandlers {
 
     fileprivate func getRange(_ arguments: Arguments) throws(RESPError) {
         _ = (try key(arguments, 1), try arguments.integer(2), try arguments.integer(3))
-        batch.collection(.getRange, count: 3, tag: expect(.result, .read), consistency: consistency) { arguments[$0 + 1] }
+        batch.collection(.getRange, count: 3, tag: expect(.result, .read), consistency: consistency) {
+            arguments[$0 + 1]
+        }
     }
 
     fileprivate func setRange(_ arguments: Arguments) throws(RESPError) {

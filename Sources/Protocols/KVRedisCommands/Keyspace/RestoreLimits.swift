@@ -60,6 +60,6 @@ extension StringPolicy {
     /// Whether the string of a payload is uploaded: it is long, or so well compressed that it may be mostly zeros.
     func prefersUpload(of payload: StringPayloadReader, byteCount: Int) -> Bool {
         payload.length > 0 && prefersUpload(ofLength: max(payload.length, byteCount))
-            ||  payload.length > 8 * max(rules.pageSize.bytes, byteCount)
+            || payload.length > 8 * max(rules.pageSize.bytes, byteCount)
     }
 }

@@ -54,7 +54,7 @@ enum ReplyShape: UInt8 {
 
     /// Whether a command with this reply shape makes a single request, so that its `Aggregate` only carries parameters.
     var isWhole: Bool {
-         self == .transaction || self == .errorWherePresent || self == .converted
+        self == .transaction || self == .errorWherePresent || self == .converted
     }
 }
 

@@ -56,7 +56,7 @@ extension ByteBuffer {
             }
         case .references:
             if let value = reply.value { writeNumber(references(value)) } else { writeNull(isRESP3: isRESP3) }
-        case .sum, .values, .allOK, .watched,  .transaction, .errorWherePresent, .result,
+        case .sum, .values, .allOK, .watched, .transaction, .errorWherePresent, .result,
             .converted, .custom:
             writeError("ERR internal: a reply of the wrong kind")
         }

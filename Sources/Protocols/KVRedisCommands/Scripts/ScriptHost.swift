@@ -72,7 +72,8 @@ final class ScriptHost<Keys: ScriptKeys>: ScriptDelegate {
         _modify { yield &buffers.output }
     }
 
-    init(_ order: ScriptOrder, _ session: RedisSession, _ buffers: ScriptBuffers, _ keys: Keys, _ limits: ScriptLimits) {
+    init(_ order: ScriptOrder, _ session: RedisSession, _ buffers: ScriptBuffers, _ keys: Keys, _ limits: ScriptLimits)
+    {
         self.buffers = buffers
         (self.order, self.session, self.keys, self.limits) = (order, session, keys, limits)
         (reads, refusesGrowth) = (order.trackingMark == nil ? nil : ScriptReads(), order.isOverDataLimit)

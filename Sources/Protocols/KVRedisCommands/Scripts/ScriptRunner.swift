@@ -196,7 +196,7 @@ struct LeaderKeys: ScriptKeys {
     }
 
     mutating func serve(_ bytes: UnsafeRawBufferPointer, _ body: (borrowing Reply) -> Void) throws {
-        if checksRequests , try !admits(Request(bytes, from: .logged)) {
+        if checksRequests, try !admits(Request(bytes, from: .logged)) {
             return body(.failed(ClientSession.deniedError))
         }
         var receipt = Receipt()
@@ -218,7 +218,7 @@ struct LeaderKeys: ScriptKeys {
     }
 
     /// Whether `admits` can refuse a request.
-    private var checksRequests: Bool { session != nil || isOfOneSlot  }
+    private var checksRequests: Bool { session != nil || isOfOneSlot }
 
     /// Returns whether the user may make the request, and throws if the script must stop.
     private mutating func admits(_ request: Request) throws -> Bool {

@@ -13,6 +13,12 @@ import Synchronization
 /// 3. `endBurst` gives that batch to the `LoopContext`, which submits the batches of all its sessions together.
 /// 4. The `ReplyQueue` orders the service's replies. They are sent once, at the end of the event loop's turn.
 ///
+/// Invariants:
+/// 1. Commands get ascending numbers as they are dispatched, and their replies leave in that order.
+/// 2. A batch has only reads or only writes, and reads are submitted only while no write is in flight.
+/// 3. The `Sequencer` starts a command only when all earlier ones are answered.
+/// 4. Each request is counted as answered once, so a session without unanswered commands has nothing in flight.
+///
 /// The session itself owns only the client's options and its lifecycle. See `SessionPart` for all other state.
 ///
 /// Avoid weak references to a session, because the first one slows down all its reference counting.
@@ -267,6 +273,7 @@ package final class RedisSession: ReplySink, Requester, @unchecked Sendable {
         if sequencer.isActive { sequencer.advance() } else { sequencer.forgetLast() }
         if isClosed { return }
         if succession.hasDeparted { succession.noteProgress() }
+        assert(!replies.isEmpty || pipeline.isAtRest, "invariant 4")
         pipeline.shrinkIfIdle()
         guard isClosing || (reader.inputHasEnded && !reader.isPaused) else { return }
         if replies.isEmpty, replies.outputBytes == 0, pipeline.batch.items.isEmpty {

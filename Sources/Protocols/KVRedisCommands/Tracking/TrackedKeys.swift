@@ -129,8 +129,7 @@ final class TrackedKeys {
 
     func allChanged() {
         forgetAll()
-        for tracker in trackers.values {
-            guard tracker.mayHaveCached || tracker.options.isBroadcast else { continue }
+        for tracker in trackers.values where tracker.mayHaveCached || tracker.options.isBroadcast {
             markDue(tracker)
             (tracker.due, tracker.changedKeys, tracker.mayHaveCached) = ([.all], [:], false)
         }

@@ -42,11 +42,12 @@ extension EndToEnd.`backups of a cluster` {
             try succeed(cluster.kvctl("snapshot", "save", repository, "--name", "one"))
             try succeed(cluster.kvctl("snapshot", "log", repository + "/one"))
             #expect(
-                try String(contentsOfFile: repository + "/one/manifest.json", encoding: .utf8).contains(#""format":5"#)
+                try String(contentsOfFile: repository + "/one/manifest.json", encoding: .utf8).contains(
+                    #""includesEtcd":true"#
+                )
             )
             try restore(repository + "/one", into: cluster, folder, "end")
             try cluster.script("start")
-            // The keyspace is listed only if the restored cluster starts at feature level 12 or higher.
             let status = try succeed(cluster.kvctl("etcd", "status", "-o", "json")).text
             let revision = try #require(status.firstMatch(of: /"revision":(\d+)/).flatMap { Int($0.1) }, "\(status)")
             #expect(revision > 1_000_000_009 && status.contains(#""compactedRevision":\#(revision),"#))

@@ -6,7 +6,7 @@ extension EndToEnd {
     @Suite struct `a transaction at a size limit` {
         private static let settings = [
             "limits.atomic_bytes=16MiB", "placement.replicas=all", "request.timeout=120s",
-            "cluster.feature_level=1",
+
         ]
 
         @Test func `may carry more than a lowered limit, as a lone command may`() throws {
@@ -50,7 +50,7 @@ extension EndToEnd {
             }
         }
 
-        @Test func `changes nothing, also in a session, and leaves the feature level alone`() throws {
+        @Test func `changes nothing, also in a session`() throws {
             try TestCluster.run(nodes: 1, settings: Self.settings) { cluster in
                 let client = try RESPConnection(port: cluster.node(1).resp, within: 180)
                 let push = ["RPUSH", "queue"].map { Array($0.utf8) } + [[UInt8](repeating: 120, count: 1 << 20)]
@@ -70,9 +70,6 @@ extension EndToEnd {
                 }
                 for exec in [["EXEC"], inSession, inSession] { _ = try drain(through: "0", exec) }
                 #expect(try client.ask("LLEN", "queue") == .number(15))
-                // A node refreshes its metrics about once a second.
-                let node = try cluster.node(1)
-                #expect(Poll.until(30) { metric("kv_feature_level", of: node) == 4 })
             }
         }
     }

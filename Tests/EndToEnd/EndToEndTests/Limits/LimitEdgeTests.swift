@@ -24,21 +24,9 @@ extension EndToEnd {
 
         @Test(.thorough) func `takes effect whole or not at all through a node without a replica`() throws {
             try TestCluster.run(nodes: 4, settings: LimitEdge.settings + ["placement.divide=never"]) { cluster in
-                _ = try cluster.change("cluster", "finish-upgrade")
                 let holders = try cluster.waitForRest { $0.groups.map(\.nodes.count) == [3] }.groups[0].nodes
                 let node = try #require(cluster.nodes.first { !holders.contains("\($0.id)") })
                 try check(LimitEdge.light + LimitEdge.heavy, RESPConnection(port: node.resp, within: 150))
-            }
-        }
-
-        @Test func `is undone in an upgraded cluster, whose feature level stays`() throws {
-            try TestCluster.run(settings: LimitEdge.settings + ["cluster.feature_level=1", "placement.replicas=all"]) {
-                cluster in
-                var edge = try #require(LimitEdge.light.first { $0.name == "decimal sum" })
-                edge.paths = [.transaction, .transactionAcross, .transactionInSession, .script]
-                for node in cluster.nodes { try check([edge], RESPConnection(port: node.resp, within: 150)) }
-                let level = metric("kv_feature_level", of: try cluster.node(1))
-                #expect(level == 1)
             }
         }
 

@@ -44,7 +44,6 @@ extension EndToEnd {
                     expected += "tail".utf8
                     #expect(try client.ask("APPEND", "big", "tail") == .number(300_004))
                     #expect(try client.ask("GET", "big") == .bulk(expected))
-                    // This write raises the feature level, and moves the string into pages.
                     #expect(try client.ask("SETBIT", "big", "\(1 << 32 - 1)", "1") == .number(0))
                     try edit(byte: 200_000)
                     try expectContents(client)

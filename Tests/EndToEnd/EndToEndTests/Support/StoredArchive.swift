@@ -160,7 +160,7 @@ extension StoredArchive {
             try kvctl("digest").successfulText()
         }
 
-        /// Raises the feature level, and rewrites all tables in the newest formats.
+        /// Rewrites all tables in the newest formats.
         func convert() throws {
             _ = try Poll.until(waitSecondsMax) { try kvctl("cluster", "finish-upgrade").code == 0 }
             try kvctl("cluster", "finish-upgrade").successfulText()

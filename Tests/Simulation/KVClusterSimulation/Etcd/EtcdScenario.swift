@@ -2,7 +2,7 @@
 ///
 /// The method of `EtcdStage` with the scenario's name describes it.
 package enum EtcdScenario: String, CaseIterable, Sendable {
-    case transactions, watches, collection, leases, failover, travel, recovery,  retention
+    case transactions, watches, collection, leases, failover, travel, recovery, retention
     case recoveryWhileFrozen = "recovery-while-frozen"
     case recoveryBeforeAdoption = "recovery-before-adoption"
     case recoveryBeforeUse = "recovery-before-use"

@@ -50,7 +50,7 @@ final class SplitDriver: @unchecked Sendable {
             let until = cluster.world.now + UInt64(randomness.below(800_000_000))
             cluster.network.deafUntil[host.id, default: [:]][.controller] = until
         }
-        guard  randomness.chance(0.7) else {
+        guard randomness.chance(0.7) else {
             return leader.split(split.shard, isDryRun: false) { _ in }
         }
         // Propose the split directly. Safety must not depend on the checks of an operator's request, which use possibly

@@ -24,7 +24,7 @@ struct LostSite {
     init(seed: UInt64, nodes: Int, survivors: [UInt64], configure: (inout NodeSettings) -> Void = { _ in }) throws {
         placed = try ScriptedCluster(seed: seed, nodes: nodes) {
             ($0.shardCount, $0.placement.shardsPerGroup) = (4, 2)
-            if nodes == 5 { $0.placement.replicas = .all } 
+            if nodes == 5 { $0.placement.replicas = .all }
             configure(&$0)
         }
         try placed.write(keys: Self.keyCount, valueBytes: 20)
@@ -122,7 +122,7 @@ extension ScriptedCluster {
     @Test func `without placement,  from the newest replica, with new versions`() throws {
         let site = try LostSite(seed: 2, nodes: 5, survivors: [4, 5])
         let placed = site.placed
-        #expect(placed.state.placement == nil )
+        #expect(placed.state.placement == nil)
         try placed.lead(GroupID(1), at: NodeID(1))
         placed.deafen(NodeID(4), to: GroupID(1), for: .milliseconds(500))
         try placed.put("kept", "yes", at: NodeID(1))

@@ -135,7 +135,7 @@ extension ShardOrder {
         let (plan, state) = try scene.outcome()
         #expect(state.nodes.keys.sorted() == [node] && state.isRemoved(NodeID(2), Incarnation(2)))
         #expect(state.groups.keys.allSatisfy { state.voterNodes(of: $0) == [node] })
-        #expect(state.featureLevel == 13 && plan.term == 1_000_000_000 && plan.lastCommandIndex == 52)
+        #expect(state.featureLevel == 14 && plan.term == 1_000_000_000 && plan.lastCommandIndex == 52)
     }
 
     @Test func `a running majority is left to its election`() throws {

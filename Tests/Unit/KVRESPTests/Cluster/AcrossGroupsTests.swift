@@ -36,8 +36,7 @@ import Testing
         divide()
         harness.service.hold()
         _ = try send("SET b 1; COPY b a; EVAL return 2 b a; MULTI; INCR b; INCR a; EXEC; SET a 5")
-        for operation in [Operation.put, .coordinated, .coordinated, .coordinated, .coordinated, .put] {
-            // The script is sent twice, because the coordinator lacks its source.
+        for operation in [Operation.put, .coordinated, .coordinated, .coordinated, .put] {
             #expect(harness.service.heldCount == 1 && harness.service.lastItems.map(\.operation) == [operation])
             harness.service.release(keepHolding: true)
             _ = try harness.received()

@@ -6,6 +6,7 @@ import NIOEmbedded
 import Synchronization
 import Testing
 
+@Suite struct FairnessTests {
     @Test(arguments: [[], ["a", "job;", "z"]])
     func `a scan ends while keys with rising names arrive, and misses no lasting key`(others: [String]) throws {
         let harness = try RESPHarness()

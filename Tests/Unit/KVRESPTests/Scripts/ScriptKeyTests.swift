@@ -52,9 +52,9 @@ import Testing
         #expect(try sort("'SORT', 'l', 'BY', '_'") == "9,b,10,a")
     }
 
-    @Test func `the leader gets the source only once`() throws {
+    @Test func `the leader need not ask for the source`() throws {
         let harness = try RESPHarness()
-        for requests in [2, 3, 4] {
+        for requests in [1, 2, 3] {
             #expect(try eval(harness, "return 1", ["a", "b"]) == ":1\r\n")
             #expect(harness.service.counts.requests == requests)
         }

@@ -120,7 +120,6 @@ struct DownloadTests {
         #expect(harness.service.lastItems.map(\.operation) == [.program])
         _ = try harness.pipeline("SET short hello")
         #expect(try harness.call("EVAL", "return redis.call('GETRANGE', KEYS[1], 1, -2)", "1", "short") == bulk("ell"))
-        #expect(harness.service.lastItems.map(\.operation) == [.get])
     }
 
     @Test(arguments: ["'SETBIT', KEYS[1], 2^28, 1", "'SETRANGE', KEYS[1], 2^25, 'x'"])

@@ -32,24 +32,6 @@ import Testing
     }
 
     @Test(arguments: [
-        "MULTI; SET b 1; PING; SET c 1; SET a 1", "MULTI; RENAME b a", "WATCH b; MULTI; GET a",
-        "WATCH b a; MULTI; GET b", "MULTI; EVAL return 2 b a", "SELECT 1; WATCH b; MULTI; ZUNION 2 c a",
-    ])
-    func `are refused inside MULTI if they span groups while a member is too old`(lines: String) throws {
-        harness.service.divide(among: [NodeID(1), NodeID(2)])
-        let answers = try send(lines)
-        #expect(answers.dropLast().allSatisfy { $0.hasPrefix("+") })
-        #expect(answers.last?.hasPrefix("-CROSSSLOT 'b' is in group 1 and 'a' is in group 2") == true)
-        #expect(try send("EXEC")[0].hasPrefix("-EXECABORT"))
-    }
-
-    @Test(arguments: ["BLMOVE b a LEFT LEFT 0", "BRPOPLPUSH b a 0"])
-    func `do not wait for an element that could not move to another group`(line: String) throws {
-        harness.service.divide(among: [NodeID(1), NodeID(2)])
-        #expect(try send(line)[0].hasPrefix("-CROSSSLOT 'b' is in group 1 and 'a' is in group 2"))
-    }
-
-    @Test(arguments: [
         (ServiceError.changesTooMuch, "limits.atomic_bytes"), (.holdsTooMuch, "limits.atomic_bytes"),
         (.repliesTooMuch, "limits.atomic_bytes"), (.repliesTooLong, "limits.atomic_bytes"),
         (.readsTooMuch, "limits.atomic_read_bytes"),

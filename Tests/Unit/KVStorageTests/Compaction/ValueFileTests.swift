@@ -223,11 +223,11 @@ struct ValueFileTests {
         var versions: Set<Int> { Set(tablet.currentView.version.allTables.map { Int($0.file.metadata.version) }) }
         tablet.options.shared.writesExtendedTables = false
         try put(0..<200)
-        #expect(versions == [1] &&  tablet.statistics.valueFileCount == 0)
+        #expect(versions == [1] && tablet.statistics.valueFileCount == 0)
         tablet.options.shared.writesExtendedTables = true
         try put([0, 199])
         compactAll()
-        #expect(versions == [2] &&  tablet.statistics.valueFileBytes > 90_000)
+        #expect(versions == [2] && tablet.statistics.valueFileBytes > 90_000)
         // After a restart, the node does not know its feature level at first.
         tablet.options.shared.writesExtendedTables = false
         try put(randomNumbers(100, below: 200))

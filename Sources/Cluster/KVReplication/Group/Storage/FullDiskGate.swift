@@ -54,11 +54,4 @@ struct FullDiskGate {
 }
 
 extension RoundCommand {
-    /// Whether the step is needed to free locks, and must therefore be accepted from any coordinator.
-    fileprivate var unlocks: Bool {
-        switch step {
-        case .finish, .resolve: true
-        default: false
-        }
-    }
 }

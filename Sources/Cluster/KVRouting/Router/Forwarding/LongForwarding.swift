@@ -164,7 +164,7 @@ package struct LongForwarding: Sendable {
             guard isAdmitted else { return router.remoteAnswers.decline(message, from: leader) }
         }
         // A node that has forwarded the write to this one would not wait for a late fetch.
-        let waits = item.mayWaitForReplyRoom  && !(origin.sink is IncomingProxy)
+        let waits = item.mayWaitForReplyRoom && !(origin.sink is IncomingProxy)
         router.remoteAnswers.fetch(message, from: leader, for: origin, waitsForRoom: waits) { result in
             decode(result, from: leader, for: item, origin) { origin.complete($0, readAt: position) }
         }

@@ -22,17 +22,17 @@ struct OutgoingProxies {
             (self.target, self.group, self.deadline) = (target, group, deadline)
         }
 
-        fileprivate func payload( namingWriters: Bool) -> [UInt8] {
+        fileprivate func payload(namingWriters: Bool) -> [UInt8] {
             var (payload, last) = ([UInt8](), UInt32(0))
             payload.reserveCapacity(requests.bytes.count + origins.count * ProxyFormat.overheadBytesMax)
             for (position, item) in requests.items.enumerated() {
-                if  !item.isWrite, let pipeline = origins[position]?.pipeline {
+                if !item.isWrite, let pipeline = origins[position]?.pipeline {
                     // A read inherits no number, so each one names its own.
                     ProxyFormat.append(item, of: requests, connection: pipeline, to: &payload)
                     last = pipeline
                     continue
                 }
-                let connection =  item.isWrite ? origins[position]?.connection ?? 0 : last
+                let connection = item.isWrite ? origins[position]?.connection ?? 0 : last
                 ProxyFormat.append(
                     item,
                     of: requests,
@@ -281,6 +281,19 @@ struct OutgoingProxies {
         }
         sent[id]?.origins = origins
         for origin in origins { origin?.sendSignOfLife() }
+    }
+
+    /// Whether the counters agree with the batches.
+    var isConsistent: Bool {
+        let all = Array(sent.values) + Array(filling.values) + full
+        var behind: [ObjectIdentifier: Int] = [:]
+        for batch in outdated.compactMap({ sent[$0] }) {
+            for case (let origin?, let item) in zip(batch.origins, batch.requests.items) where item.isWrite {
+                behind[ObjectIdentifier(origin.sink), default: 0] += 1
+            }
+        }
+        return count == all.reduce(0) { $0 + $1.open } && byteCount == all.reduce(0) { $0 + $1.requests.bytes.count }
+            && behind == outdatedWrites && outdated.allSatisfy { sent[$0] != nil }
     }
 
     /// The batches whose time is up.

@@ -62,7 +62,7 @@ final class RemoteAnswers: @unchecked Sendable {
 
     /// Tells a peer that a reply will not be fetched.
     ///
-    /// This asks for the last byte instead of sending a notice, because older releases understand that too.
+    /// Asking for the last byte ends a lease that was never renewed.
     func decline(_ message: LongMessage, from source: NodeID) {
         assert(core.home.isCurrentOrIdle)
         core.calls.call(source, .messagePart, message.encoded(offset: message.byteCount - 1)) { _ in }

@@ -117,7 +117,7 @@ package final class MemoryGate: @unchecked Sendable {
     ) -> Bool {
         assert(home.isCurrentOrIdle)
         // Always admit these reads. A `PaidRead` has already reserved its memory, and `readOn` continues an earlier
-        // read, which an older release cannot repeat.
+        // read.
         if item.operation == .readOn || origin.sink is PaidRead { return true }
         let (sink, tag) = Self.client(origin.sink, origin.tag)
         guard !mustQueue, let charge = grant(MemoryQueue.Claim(kind: .read, bytes: bytes, sink: sink, tag: tag)) else {

@@ -13,7 +13,7 @@ package final class TimelineKeeper: TimelineService, @unchecked Sendable {
     /// This divides `TrafficSample.intervalMilliseconds`, so that every interval gets the same number of readings.
     private static let tickMilliseconds: UInt64 = 2_000
     private static let ticksPerTrim = 30
-    /// The maximum number of peers that one exchange tries; a peer that runs an older release refuses the call.
+    /// The maximum number of peers that one exchange tries.
     private static let attemptsMax = 4
 
     private let core: NodeCore

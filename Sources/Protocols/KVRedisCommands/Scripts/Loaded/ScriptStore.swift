@@ -55,7 +55,7 @@ struct ScriptStore: Sendable {
         let now = eventLoop.now
         let (isValid, mustRenew) = shared.loadedScripts.withLock { $0.useLease(at: now) }
         if mustRenew { read(bucket: nil) { _ in } }
-        return isValid  ? shared.script(digest) : nil
+        return isValid ? shared.script(digest) : nil
     }
 
     /// Updates this listener's cache from the cluster, so that it has the stored scripts with these digests.
@@ -69,7 +69,7 @@ struct ScriptStore: Sendable {
                 if missing.isEmpty {
                     shared.loadedScripts.withLock { $0.leaseEnd = eventLoop.now + Self.leaseAfterFailure }
                 }
-                done(missing.isEmpty  ? nil : error)
+                done(missing.isEmpty ? nil : error)
             }
         }
     }
@@ -96,7 +96,7 @@ struct ScriptStore: Sendable {
     func load(_ script: CachedScript, _ done: @escaping Completion) {
         let end: Completion = { error in
             guard let error else { return done(nil) }
-            done( error.text.hasPrefix("DISKFULL ") ? keepUnstored(script) : error)
+            done(error.text.hasPrefix("DISKFULL ") ? keepUnstored(script) : error)
         }
         // Most scripts are already stored, so check that before queueing behind other changes.
         read(bucket: ScriptBucket.number(of: script.digest), end) { reading in

@@ -108,7 +108,7 @@ struct Destination: SessionPart {
 
     /// Adds a script to the transaction; `add` is told whether an earlier call already has the source.
     func addScript(_ script: CachedScript, _ add: (_ isShared: Bool) throws(RESPError) -> Void) throws(RESPError) {
-        let isShared = state.capture?.scripts.contains(script.digest) == true 
+        let isShared = state.capture?.scripts.contains(script.digest) == true
         try add(isShared)
         if isShared { state.capture?.sharesSources = true } else { state.capture?.scripts.insert(script.digest) }
     }

@@ -73,6 +73,9 @@ struct Pipeline: SessionPart {
             && state.uncertain.isEmpty && !state.sendsMuch
     }
 
+    /// Whether no request is counted as unanswered.
+    var isAtRest: Bool { state.requestsInFlight == 0 && !isBusy }
+
     /// Whether enough requests were answered for a paused client to continue.
     var mayResume: Bool { state.requestsInFlight <= countMax / 2 || session.replies.isEmpty }
     private var countMax: Int { shared.requestsInFlightMax.load(ordering: .relaxed) }
@@ -157,6 +160,7 @@ struct Pipeline: SessionPart {
     /// Replies may arrive before this returns.
     func submitBatch() {
         guard !state.batch.items.isEmpty else { return session.sequencer.isActive ? session.sequencer.advance() : () }
+        assert(state.batched.reads == 0 || !hasWritesInFlight, "invariant 2 of RedisSession")
         session.ledger.record(state.batch.items, head: session.replies.head)
         state.submitted.reads += state.batched.reads
         state.submitted.writes += state.batched.writes
@@ -401,6 +405,10 @@ struct Pipeline: SessionPart {
         case .read: state.submitted.reads -= 1
         case .write: state.submitted.writes -= 1
         }
+        assert(
+            min(state.requestsInFlight, state.submitted.reads, state.submitted.writes) >= 0,
+            "invariant 4 of RedisSession"
+        )
     }
 
     /// Sends a batch, and calls `next` with all replies or the first failure in a later turn of the event loop.

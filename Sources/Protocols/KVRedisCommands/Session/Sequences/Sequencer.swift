@@ -39,6 +39,7 @@ struct Sequencer: SessionPart {
         guard !session.isClosed else { return }
         // A command such as FUNCTION LOAD may have run since the last step.
         if !isActive { session.sequencerState.catalog = nil }
+        assert(waiting.last.map { $0.number < command.number } ?? true, "invariant 1 of RedisSession")
         command.isAdmittedInPause = shared.oversight.pause.isOn
         session.sequencerState.waiting.append(command)
         session.sequencerState.byteCount += command.byteCount
@@ -98,6 +99,7 @@ struct Sequencer: SessionPart {
         while session.sequencerState.openSequenceCount == 0, let first = waiting.first,
             first.number == session.replies.head, !session.isAborted, !session.hasOverflowed, !session.hasMuchUnread
         {
+            assert(!session.pipeline.hasWritesInFlight, "invariant 3 of RedisSession")
             if case .unresolvedScript = first.work { return }
             if session.writeGuard.isActive { session.writeGuard.judgeWaitingCommands() }
             let isPaused = shared.oversight.restraints.isAny && shared.oversight.pause.holds(session, isWrite: true)
@@ -177,6 +179,7 @@ struct Sequencer: SessionPart {
         } else {
             session.sequencerState.pace.noteSequence(sent: sent, answered: answered)
         }
+        assert(hasOpenSequence)
         session.sequencerState.openSequenceCount -= 1
         let rest = waiting.filter { !$0.isAnswered }
         session.sequencerState.waiting = rest

@@ -102,12 +102,12 @@ final class WaitingCommand: @unchecked Sendable {
     }
 
     private static func suitSequence(_ requests: RequestBatch) -> Bool {
-         requests.items.allSatisfy { item in
-                guard item.consistency != .stale else { return false }
-                return requests.items.count == 1
-                    ? item.operation.mayBeInSequence || item.operation == .coordinated
-                    : item.operation.mayBeInTransaction
-            }
+        requests.items.allSatisfy { item in
+            guard item.consistency != .stale else { return false }
+            return requests.items.count == 1
+                ? item.operation.mayBeInSequence || item.operation == .coordinated
+                : item.operation.mayBeInTransaction
+        }
     }
 
     private static func mayReturnValue(_ writes: RequestBatch) -> Bool {

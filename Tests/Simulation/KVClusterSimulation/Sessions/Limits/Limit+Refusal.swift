@@ -57,7 +57,7 @@ extension Limit {
         case .parkedRequests:
             (
                 [
-                    "waiting for a leader", "for earlier writes",  
+                    "waiting for a leader", "for earlier writes",
                     "is moving to another group",
                 ], .requestsInFlight
             )

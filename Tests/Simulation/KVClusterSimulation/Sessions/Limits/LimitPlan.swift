@@ -52,7 +52,7 @@ extension Limit {
         case .messageBytes: 50...200
         case .commandArguments: 12...24
         case .commandBytes, .argumentBytes, .queuedCommandBytes, .atomicBytes, .scriptReplyBytes: 2_000...12_000
-        case .watchedKeys, .blockingKeys, .scriptKeys,  .stepKeys, .sessionResults: 1...2
+        case .watchedKeys, .blockingKeys, .scriptKeys, .stepKeys, .sessionResults: 1...2
         case .atomicReadBytes, .commandReadBytes: 2_000...40_000
         case .workingBytes: 100...10_000
         case .collectionReplyBytes, .transactionReplyBytes: 1_000...12_000

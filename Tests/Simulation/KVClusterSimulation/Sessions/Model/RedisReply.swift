@@ -41,7 +41,7 @@ enum RedisReply: Hashable, CustomStringConvertible {
         // A write across groups that is partly applied quotes the refusal of its other part.
         guard let line = errorLine, !isUnknownOutcome else { return false }
         let codes = ["CLUSTERDOWN", "TRYAGAIN", "OVERLOADED", "DISKFULL", "LOADING", "EXECABORT", "UNBLOCKED"]
-        return codes.contains { line.hasPrefix($0) } || isAtLimit  || hasLostUpload || followsFailure
+        return codes.contains { line.hasPrefix($0) } || isAtLimit || hasLostUpload || followsFailure
     }
 
     var description: String {
