@@ -1,6 +1,6 @@
 /// An RPC message between two nodes, sent outside Raft: a request, a response or a one-way notice.
 ///
-/// It requires feature level 3. See docs/formats/peer-call.md.
+///  See docs/formats/peer-call.md.
 package struct PeerCall: Sendable, Equatable {
     package enum Kind: UInt8, Sendable {
         /// The sender expects no answer.

@@ -6,8 +6,8 @@ struct FinishUpgradeCommand: AsyncParsableCommand {
         commandName: "finish-upgrade",
         abstract: "Raise the feature level, so that the cluster uses all formats of its release.",
         discussion: """
-            Every member must be running and upgraded. This cannot be undone: earlier releases can then neither open \
-            the data nor join.
+            Every member must be running and upgraded. This cannot be undone: releases below the new level can then \
+            neither open the data nor join.
             """
     )
 

@@ -44,8 +44,8 @@ private struct ZoneStandby: AsyncParsableCommand {
         abstract: "Make zones a standby, whose nodes follow every group without voting.",
         discussion: """
             Run this command first, and then 'kvctl member add' for each host in these zones. If the zones have \
-            members already, their voters move to the main site. Every node needs a node.zone. The command raises \
-            the feature level, and turns placement on if the main site has at most five voters. Neither can be undone.
+            members already, their voters move to the main site. Every node needs a node.zone. The command turns \
+            placement on if the main site has at most five voters. That cannot be undone.
             """
     )
     @OptionGroup var order: OrderOptions
@@ -73,8 +73,8 @@ private struct ZonePrefer: AsyncParsableCommand {
         abstract: "Keep the leaders of all groups in these zones, while the zones have healthy voters.",
         discussion: """
             The zones replace any earlier preference. Each group keeps a voter in one of them if it can, so they \
-            need room for a copy of the data. The command raises the feature level, and turns placement on if the \
-            cluster has at most five voters. Neither can be undone.
+            need room for a copy of the data. The command turns placement on if the cluster has at most five \
+            voters. That cannot be undone.
             """
     )
     @OptionGroup var order: OrderOptions

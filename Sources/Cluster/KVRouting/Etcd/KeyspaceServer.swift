@@ -88,7 +88,6 @@ package final class KeyspaceServer: EtcdKeyspace, @unchecked Sendable {
             }
         case .timeToLive(let id, _): sender.submit(command) { [self] in addTimeLeft(of: id, to: $0, completion) }
         case .step(.delete(let keys, returnsPrevious: false)) where !keys.isSingle:
-            // Only a deletion that is refused as a step may raise the feature level.
             sender.submit(command) { [self] result in
                 guard case .failure(.refused(.transactionTooLarge)) = result else { return completion(result) }
                 let bytesMax = Int64(

@@ -6,11 +6,10 @@ import KVReplication
 package import KVRequests
 package import KVService
 
-/// Sends user changes that may need a higher feature level, such as ACL SETUSER, to the leader of group 0.
+/// Sends user changes that any node may take, such as ACL SETUSER, to the leader of group 0.
 ///
-/// The leader raises the feature level only if the change is valid and needs the higher level. It answers once all
-/// nodes that it can reach have applied the change. A client can then use a new user, or rely on a new restriction, on
-/// any node. The standby is awaited only for its own clients.
+/// The leader answers once all nodes that it can reach have applied the change. A client can then use a new user, or
+/// rely on a new restriction, on any node. The standby is awaited only for its own clients.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class RuleChanges: @unchecked Sendable {

@@ -16,7 +16,7 @@ package struct ShardOperations: Sendable {
     package let split = AdminOperation<ShardSplitBody, ShardHalves>(.post, "shards/splits", status: 202) {
         "asked to split shard \($0["shard"])"
     }
-    /// Adds an empty group with a replica on every node, and raises the feature level if necessary.
+    /// Adds an empty group with a replica on every node.
     package let addGroup = AdminOperation<NewGroupBody, String>(.post, "groups", status: 202, wrappedIn: "group") { _ in
         "added a group"
     }

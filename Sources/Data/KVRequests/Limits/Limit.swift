@@ -62,7 +62,7 @@ package enum Limit: UInt8, CaseIterable, Sendable {
     case waitingReads
     case waitingScans
     case uncommittedBytes
-    /// Requests that wait for a leader, for earlier writes or for a feature level.
+    /// Requests that wait for a leader or for a moving shard.
     case parkedRequests
     case forwardedRequests
 

@@ -212,6 +212,6 @@ extension TabletMark.Flags {
     ///
     /// Without this flag, all keys are strings and there are no page rows.
     package static let holdsCollections = TabletMark.Flags(rawValue: 16)
-    /// Set once a string was stored in pages, so that a backup can tell which feature level its rows need.
+    /// Set once a string was stored in pages, so that the backup of an outdated kvctl is refused.
     package static var holdsLongStrings: TabletMark.Flags { TabletMark.Flags(rawValue: 256) }
 }

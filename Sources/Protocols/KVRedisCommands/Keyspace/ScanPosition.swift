@@ -9,7 +9,7 @@ import KVRequests
 ///     place · slot ranges · count · 01   a range is its first and last slot
 ///
 ///     place   key                                          the key is empty or ends with 0; only if there are no gaps
-///             key · ScanGaps · their length in bytes · 02  only if all nodes support feature level 14
+///             key · ScanGaps · their length in bytes · 02
 struct ScanPosition: Equatable {
     private static let slotsMark: UInt8 = 1
     private static let gapsMark: UInt8 = 2

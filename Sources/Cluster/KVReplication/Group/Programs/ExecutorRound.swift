@@ -115,7 +115,7 @@ final class ExecutorRound: @unchecked Sendable {
             _ = trial.endRound()
             return
         }
-        // Plain writes must not depend on the feature level that parts need.
+        // Plain writes are not logged in parts, which would delay them.
         if hasRunPlainWrites { mustRunAgain = true } else { parted = trial.takeParts() }
     }
 

@@ -112,7 +112,6 @@ extension GroupReplica {
     ///   - controllerIndex: An index in group 0's log. If set, only a leader that has applied this index may change the
     ///     membership again.
     ///   - term: If set, the term jumps to this value, past all terms of the lost replicas (see `RecoveryTerms`).
-    ///     Storing the jump needs feature level 3.
     ///   - end: The log's last index, if `rewriteLog` has changed it.
     ///   - completion: Called on the home scheduler once the change is durable.
     package func standAlone(
