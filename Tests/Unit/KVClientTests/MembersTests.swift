@@ -283,6 +283,13 @@ extension MembersTests {
         #expect(verdict.isHealthy && verdict.notes == ["node 1: hot_slot: 7"])
     }
 
+    @Test(arguments: [(14, 14, nil), (14, 15, "'kvctl cluster finish-upgrade'"), (3, 14, "release 1.0.0")])
+    func `an unfinished upgrade is noted`(level: Int, newest: Int, advice: String?) throws {
+        let status = #"{"node":"1","ready":true,"featureLevel":\#(level),"featureLevelMax":\#(newest)}"#
+        let notes = ClusterVerdict([try Self.answer(1, status), try Self.answer(2, #"{"node":"2"}"#)]).notes
+        #expect(notes.map { $0.contains(advice ?? "none") } == (advice == nil ? [] : [true]))
+    }
+
     @Test func `a user who lacks a grant cannot make the cluster unhealthy`() throws {
         let denying = #"{"node":"1","ready":true,"alarms":["etcd_grant_missing: app"],"groups":[]}"#
         #expect(ClusterVerdict([try Self.answer(1, denying)]).isHealthy)

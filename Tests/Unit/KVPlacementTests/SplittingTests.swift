@@ -47,13 +47,13 @@ import Testing
         #expect(cluster.splitCount == 16 && cluster.sentBytes == 0 && cluster.worstDeviation == 0)
     }
 
-    @Test func `the plan lists the splits with their reason, and warns of the feature level`() throws {
+    @Test func `the plan lists the splits with their reason`() throws {
         var cluster = try cluster(nodes: 6)
         cluster.add("-")
         cluster.observe()
         let plan = cluster.driver.forecast(cluster.situation)
         #expect(plan.steps.count { $0.kind == "split" && $0.text.contains("7 nodes need smaller shards") } == 16)
-        #expect(plan.result.isAtRest && plan.notes.contains { $0.contains("feature level") })
+        #expect(plan.result.isAtRest)
     }
 
     @Test func `a shard is split after ten minutes above the limit, and its halves move nothing`() throws {
