@@ -1,12 +1,7 @@
-"""Prepare and check the cluster of scripts/upgrade-test, as far as the old release has the features for it."""
+"""Prepare and check the cluster of scripts/upgrade-test."""
 
 import contextlib
-import pathlib
-import re
-import subprocess
-import tempfile
 import time
-import urllib.request
 
 from bank import Teller, book_reads, check_books, open_accounts, outcomes_of
 from local_cluster import ClusterError, LocalCluster
@@ -17,37 +12,14 @@ from upgrade_writes import Outcome
 
 SEVERAL_GROUPS = {"placement.shards_per_group": "4", "placement.divide": "auto"}
 TRANSFERS_PER_NODE = 10
-# The feature level that requests across groups need.
-TRANSACTIONS_LEVEL = 8
-
-
-def group_settings(kvnode: str) -> dict[str, str]:
-    """The settings that divide the data into several groups; none if this program has no placement."""
-    with tempfile.TemporaryDirectory() as folder:
-        probe = LocalCluster(pathlib.Path(folder))
-        probe.define(3, "auto", SEVERAL_GROUPS)
-        command = [kvnode, "--config", probe.nodes[0].config, "--check-config"]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-    if done.returncode == 0:
-        return SEVERAL_GROUPS
-    if "unknown key" in done.stdout + done.stderr:
-        return {}
-    raise ClusterError(f"{kvnode} refuses the settings for several groups: {(done.stdout + done.stderr).strip()}")
 
 
 def wait_for_groups(cluster: LocalCluster) -> int:
-    """Waits until a cluster with `group_settings` has divided its data, and returns the number of data groups."""
+    """Waits until a cluster with `SEVERAL_GROUPS` has divided its data, and returns the number of data groups."""
     count = len(wait_for_rest(cluster, WAIT_SECONDS_MAX).groups)
     if count < 2:
         raise ClusterError(f"the cluster did not divide its data into groups:\n{cluster.kvctl('placement', 'status')}")
     return count
-
-
-def has_transactions(cluster: LocalCluster) -> bool:
-    """Whether requests across groups leave the feature level as it is, so that a rollback stays possible."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{cluster.nodes[0].http}/metrics", timeout=WAIT_SECONDS_MAX) as page:
-        level = re.search(rb"^kv_feature_level\S* (\d+)", page.read(), re.MULTILINE)
-    return level is not None and int(level[1]) >= TRANSACTIONS_LEVEL
 
 
 def wait_for_equal_replicas(cluster: LocalCluster) -> None:

@@ -43,12 +43,6 @@ def ask_until_served(cluster: LocalCluster, commands: list[Command], node: Node 
             time.sleep(POLL_SECONDS)
 
 
-def supported_types(cluster: LocalCluster) -> list[DataType]:
-    """The types that the running release has. A newer type would raise the feature level and prevent the rollback."""
-    replies = ask_until_served(cluster, [one.write(b"probe:" + one.name.encode(), element(0)) for one in COLLECTIONS])
-    return [STRING, *(one for one, reply in zip(COLLECTIONS, replies, strict=True) if not is_error(reply, "-ERR"))]
-
-
 class Writer(Protocol):
     """A client that writes until it is stopped, and remembers the outcomes of all its runs."""
 
@@ -167,10 +161,10 @@ class Importer:
 
 
 class Load:
-    """An import, one writer for each type that the cluster supports, and further writers."""
+    """An import, one writer for each type, and further writers."""
 
     def __init__(self, cluster: LocalCluster, records_min: int, further: list[Writer]) -> None:
-        types = supported_types(cluster)
+        types = [STRING, *COLLECTIONS]
         self._writers: list[Writer] = [*(TypeWriter(cluster, one, index) for index, one in enumerate(types)), *further]
         self._importer = Importer(cluster, records_min)
         self._clients: list[Writer] = [self._importer, *self._writers]
