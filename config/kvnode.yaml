@@ -47,8 +47,8 @@ cluster:
   # The initial number of shards. It is read when the cluster is created; splits add shards later.
   # Takes a number from 1 to 1024. Environment: KVNODE_CLUSTER_SHARDS.
   shards: 16
-  # The feature level at which a new cluster starts; at least 3 if placement is on. It is read when the cluster
-  # is created. Lower it only if nodes of an earlier release must be able to join.
+  # The feature level at which a new cluster starts. It is read when the cluster is created. A value below 14
+  # counts as 14.
   # Takes a number from 1 to 14. Environment: KVNODE_CLUSTER_FEATURE_LEVEL.
   feature_level: 14
 
