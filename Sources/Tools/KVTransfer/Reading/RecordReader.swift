@@ -134,11 +134,15 @@ package struct RecordReader {
     /// Call it after the last record, when the parser has reached the invalid text.
     private mutating func refuse(_ failure: TextError) {
         let line = head.map { UInt64($0.count { $0 == lineFeed }) + 1 } ?? splitter?.currentLine ?? parser.currentLine
-        let example: TextEncoding = failure == .zeroByte ? .utf16LittleEndian : .windows1252
+        let advice =
+            switch failure {
+            case .zeroByte: "name the encoding, such as --encoding \(TextEncoding.utf16LittleEndian.rawValue),"
+            case .invalid(.utf8): "name the encoding, such as --encoding \(TextEncoding.windows1252.rawValue),"
+            default: "check the file and --encoding,"
+            }
         refuse(
             .badJSON(line: line, what: failure.cause),
-            "line \(line): \(failure.cause); name the encoding, such as --encoding \(example.rawValue), "
-                + "or pass --encoding bytes to store the data unchanged"
+            "line \(line): \(failure.cause); \(advice) or pass --encoding bytes to store the data unchanged"
         )
     }
 

@@ -150,6 +150,7 @@ struct OrdinaryFileTests {
         #expect(explanation(latin, Self.names).contains("--encoding windows-1252"))
         var named = Self.names
         named.encoding = .windows1252
+        #expect(explanation(latin + [0x81], named).contains("check the file and --encoding"))
         #expect(Self.shown(try RecordReaderTests.read(latin, named)) == ["1=Müller"])
         named.encoding = .bytes
         #expect(try RecordReaderTests.read(latin, named).first?.value == [0x4d, 0xfc] + bytes("ller"))
