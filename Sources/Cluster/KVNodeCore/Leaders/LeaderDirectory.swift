@@ -45,9 +45,12 @@ package final class LeaderDirectory: @unchecked Sendable {
     }
 
     /// Looks up a group's leader; the caller must already know that this node is not the leader.
+    ///
+    /// The next leader is hidden while the replica steps down, or a new write would overtake those that it holds.
     @inline(__always)
     package func remoteLeader(of id: GroupID, _ group: GroupReplica?) -> NodeID? {
         assert(calls.home.isCurrentOrIdle)
+        if group?.isSteppingDown == true { return nil }
         guard !leaderTable.isEmpty else { return group?.leaderNode }
         return leaderTable.leader(of: id, known: group?.leaderNode, term: group?.term ?? 0)
     }

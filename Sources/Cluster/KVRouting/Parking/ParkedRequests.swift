@@ -70,7 +70,7 @@ package struct ParkedRequests {
         return withQueue(cause) { $0.takeAll() }
     }
 
-    /// Removes the next request that has waited too long for a leader .
+    /// Removes the next request that has waited too long for a leader.
     mutating func takeExpired(at now: UInt64) -> WaitingRequests.Request? {
         forLeader.takeExpired(at: now)
     }

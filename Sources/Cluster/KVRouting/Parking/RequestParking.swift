@@ -44,17 +44,13 @@ package final class RequestParking: @unchecked Sendable {
 
     /// Removes and returns all requests in a queue, so that they can be retried.
     ///
-    /// If a leader returns a request, the request may be queued behind newer ones. This happens often when placement is
-    /// on, so in that mode the requests are sorted by arrival time.
+    /// They are sorted by arrival, because a request that a leader has returned may be queued behind newer ones.
     func takeInOrder(_ cause: ParkedRequests.Cause) -> [WaitingRequests.Request] {
         assert(core.home.isCurrentOrIdle)
-        var requests = Array(parked.takeAll(cause))
-        guard core.cluster.routesByPlacement else { return requests }
-        requests.sort { $0.origin.arrival < $1.origin.arrival }
-        return requests
+        return parked.takeAll(cause).sorted { $0.origin.arrival < $1.origin.arrival }
     }
 
-    /// Fails the requests that have waited too long for a leader .
+    /// Fails the requests that have waited too long for a leader.
     func expireParked(at now: UInt64) {
         assert(core.home.isCurrentOrIdle)
         var errors: [GroupID: ServiceError] = [:]

@@ -11,7 +11,8 @@ import Logging
 ///
 /// The routing rules are in `Route`. Invariants:
 /// 1. An unanswered request is in one place: `writes`, `parking`, `proxies`, `memory` or a local replica.
-/// 2. A write is neither submitted nor forwarded while a former leader has earlier writes of its client.
+/// 2. A write is neither submitted nor forwarded while a former leader has earlier writes of its client, even if
+///    that leader is the local replica.
 /// 3. A request that another node has forwarded is served here or sent back, so none travels in a circle.
 /// 4. Below the floor of the feature levels, no request of this node's clients is served or forwarded.
 /// 5. A request is submitted only to the group that owns its shard in this node's map.
@@ -160,7 +161,7 @@ package final class Router: @unchecked Sendable {
     ) -> Route {
         let (bytes, item) = (request.bytes, request.item)
         let route = Route.decide(facts(for: request, sink: origin.sink, isRetry: isRetry, id, group))
-        assert(keepsInvariants(route, of: item, from: origin), "\(route) for \(item)")
+        assert(keepsInvariants(route, of: item, to: id, from: origin), "\(route) for \(item)")
         if let barrier, route == .submit || route == .readAtFollower {
             group?.resume(request, origin: origin, after: barrier)
             return route
@@ -200,9 +201,15 @@ package final class Router: @unchecked Sendable {
         return route
     }
 
-    private func keepsInvariants(_ route: Route, of item: RequestBatch.Item, from origin: Origin) -> Bool {
+    private func keepsInvariants(
+        _ route: Route,
+        of item: RequestBatch.Item,
+        to id: GroupID,
+        from origin: Origin
+    ) -> Bool {
         switch route {
         case .forward where item.isForwarded: false
+        case .forward where item.isWrite && core.groups[id]?.isSteppingDown == true: false
         case .forward, .submit, .readAtFollower, .readStale:
             !(item.isWrite && proxies.isBehind(origin.sink)) && (item.isForwarded || !core.cluster.isBelowFloor)
         default: true

@@ -8,7 +8,7 @@ import KVShard
 /// Renews busy sessions in all shards, so that a session expires only if it is idle as a whole.
 ///
 /// The leader of the shard in which a session was used sends the renewal. A follower sends it only if no renewal has
-/// arrived a little later, because the leader has failed .
+/// arrived a little later, because the leader has failed.
 ///
 /// SENDABLE: touched on the home scheduler only.
 package final class SessionKeeper: @unchecked Sendable {

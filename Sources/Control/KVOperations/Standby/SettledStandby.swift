@@ -60,7 +60,6 @@ struct CutAnswer: Sendable, Equatable {
     var groups: [GroupID] = []
     var doubt: String?
     var point: RecoveryPoint?
-    /// Nil if the node runs a release without a common cut.
     var horizon: UInt64 = 0
     /// Whether the node has a replica that waits for the horizon.
     var awaitsHorizon = false

@@ -39,7 +39,7 @@ struct ScriptReads: Equatable, Sendable {
 
     /// Splits an answer into the keys that were read and the reply.
     ///
-    /// `reads` is nil if the script failed .
+    /// `reads` is nil if the script failed.
     static func split(_ answer: [UInt8]) throws(DecodingError) -> (reads: ScriptReads?, reply: [UInt8]) {
         guard answer.first == marker else { return (nil, answer) }
         return try answer.withUnsafeBufferPointer { buffer throws(DecodingError) in

@@ -49,9 +49,14 @@ extension ScriptedCluster {
 
     /// Sends a script to a leader, where it computes for this long.
     package func startScript(reading key: String, at id: NodeID, for duration: Duration) throws {
+        try startScript(Self.script(reading: key), at: id, to: GatheringSink(count: 1) { _ in }, for: duration)
+    }
+
+    /// Starts a script whose first read takes this long.
+    func startScript(_ script: RequestBatch, at id: NodeID, to sink: any ReplySink, for duration: Duration) throws {
         let host = cluster.host(id)
         host.slowReadNanoseconds = UInt64(duration / .nanoseconds(1))
-        try node(id).submit(Self.script(reading: key), to: GatheringSink(count: 1) { _ in })
+        try node(id).submit(script, to: sink)
         try wait("the script begins", seconds: 1) { host.slowReadNanoseconds == nil }
     }
 

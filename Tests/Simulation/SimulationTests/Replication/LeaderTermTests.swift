@@ -1,10 +1,10 @@
 import KVBase
-import KVClusterSimulation
 import KVNode
 import KVRequests
 import KVShard
 import Testing
 
+@testable import KVClusterSimulation
 @testable import KVReplication
 
 /// Tests which of a leader's state ends with its term, and which outlives it.
@@ -63,6 +63,34 @@ struct LeaderTermTests {
         try placed.wait("the script ends") { !first.executorHoldsWrites }
         try placed.put("key", "later", at: leader)
         #expect(try placed.get("key", at: leader) == "later")
+    }
+
+    @Test func `a write does not overtake its client's script that was on a worker at the step-down`() throws {
+        let replies = ReplyLog()
+        let script = RequestBatch([.get("key"), .set("key", to: "script")]).asProgram(isCommitted: true)
+        try placed.startScript(script, at: leader, to: replies, for: .seconds(1))
+        try transferLeadership(from: leader, to: follower)
+        placed.send(RequestBatch(writing: "key", Array("later".utf8), tag: 1), at: leader, to: replies)
+        try placed.wait("both are answered") { replies.successes.count == 2 }
+        #expect(try placed.get("key", at: follower) == "later")
+    }
+
+    @Test func `writes keep their order if a leader hears of its successor between them`() throws {
+        let (replies, next) = (ReplyLog(), try replica(follower))
+        let hasBegun: Bool = try placed.ask(leader) { [follower] node, done in
+            done((try? node.hostedReplica(of: Self.group)?.transferLeadership(to: follower)) != nil)
+        }
+        try #require(hasBegun)
+        try #require(placed.run(for: .seconds(1), inStepsOf: .microseconds(10)) { next.role != .follower })
+        // The paused leader then gets both writes and the news of the election in one turn.
+        placed.pause(leader)
+        placed.send(RequestBatch(writing: "key", Array("first".utf8), tag: 1), at: leader, to: replies)
+        try placed.wait("the next leader is elected") { next.hasAppliedItsTerm }
+        try placed.run(for: .milliseconds(100))
+        placed.send(RequestBatch(writing: "key", Array("second".utf8), tag: 2), at: leader, to: replies)
+        placed.resume(leader)
+        try placed.wait("both are answered") { replies.successes.count == 2 }
+        #expect(try placed.get("key", at: follower) == "second")
     }
 
     @Test func `a query for rows is answered if a tick comes between its lock and the end of the turn`() throws {

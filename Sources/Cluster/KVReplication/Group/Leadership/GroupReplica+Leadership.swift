@@ -8,6 +8,9 @@ package import KVRequests
 extension GroupReplica {
     package var isLeader: Bool { core.role == .leader && stopReason == nil }
 
+    /// Whether leadership was lost in this turn; the writes that were not logged return to the router at its end.
+    package var isSteppingDown: Bool { leaderTerm != nil && core.role != .leader && stopReason == nil }
+
     /// The leader's node, if it is known.
     package var leaderNode: NodeID? {
         leadership.leaderSinceStop?.node ?? core.leader.flatMap { membership.node(of: $0) ?? unknownSenders[$0] }

@@ -50,6 +50,10 @@ final class LeaderTerm {
             filled.forEachRequest { group.observer?.reroute($0.bytes, item: $0.item, origin: $1) }
         }
         stopLogging(in: group)
+        // If these waited for their worker, their clients' later writes would reach the next leader first.
+        if !group.settings.plantedBugs.contains(.proposesRoundInLaterTerm) {
+            for program in group.executorWorker.abandonRound() { group.reroute(program) }
+        }
         for program in unloggedRounds.take(dueBy: .max) + executor.takeAll() { group.reroute(program) }
         LockKeeper(self, group)?.giveBack()
     }

@@ -34,7 +34,7 @@ package struct ReplicaStandings: Sendable {
 
     /// The replicas that are currently unfit to take over as leader.
     ///
-    /// The value is nil if this is unknown, because the leader was just elected .
+    /// The value is nil if this is unknown, because the leader was just elected.
     package private(set) var shortfalls: [Shortfall]?
 
     /// Samples of the commit index that this replica takes while it is leader, oldest first.

@@ -1,7 +1,7 @@
 /// A replica's running round of the leader executor, and the state that one round leaves for the next.
 ///
-/// A worker cannot be interrupted, so a round may outlive its term. If the replica is elected again meanwhile, the new
-/// term holds back its writes until that round returns.
+/// A worker cannot be interrupted, so a round may outlive its term, although its programs go to the next leader. If the
+/// replica is elected again meanwhile, the new term holds back its writes until that round returns.
 struct ExecutorWorker {
     /// The round that is on a worker, or whose large write is being logged.
     var round: ExecutorRound?
@@ -21,7 +21,7 @@ struct ExecutorWorker {
         return exchange(&postponed, with: [])
     }
 
-    /// Takes the programs away from a round whose worker may never return; its results must not be logged.
+    /// Takes the programs away from a round whose worker is still running; its results must not be logged.
     func abandonRound() -> [HeldRequest] {
         guard let round, round.loggingDeadline == nil, !round.isAbandoned else { return [] }
         round.isAbandoned = true

@@ -52,6 +52,3 @@ struct FullDiskGate {
         }
     }
 }
-
-extension RoundCommand {
-}
