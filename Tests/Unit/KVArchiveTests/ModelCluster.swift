@@ -233,8 +233,6 @@ final class ModelNode: BackupService, ClusterService {
         } catch { completion(error as? ServiceError ?? ServiceError(.badRequest, "\(error)")) }
     }
 
-    func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
-
     func serve(_ service: String, with handler: @escaping Handler) {
         model.state.withLock { $0.handlers[id] = handler }
     }

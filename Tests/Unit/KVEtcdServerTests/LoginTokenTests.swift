@@ -14,7 +14,6 @@ import Testing
 private final class Records: ClusterService {
     let now = Mutex<UInt64>(0)
     let isDown = Mutex(false)
-    let hasOlderNode = Mutex(false)
     let writeCount = Mutex(0)
     private let stored = Mutex(["etcd-token-key": [UInt8](repeating: 1, count: 32)])
     private let observers = Mutex<[(name: String, notify: @Sendable ([UInt8]) -> Void)]>([])
@@ -38,10 +37,6 @@ private final class Records: ClusterService {
         writeCount.withLock { $0 += 1 }
         for observer in observers.withLock({ $0 }) where observer.name == name { observer.notify(bytes) }
         completion(nil)
-    }
-
-    func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) {
-        completion(!hasOlderNode.withLock { $0 })
     }
 
     func serve(_ service: String, with handler: @escaping Handler) {}
@@ -127,15 +122,9 @@ struct LoginTokenTests {
         withExtendedLifetime(watch) {}
     }
 
-    @Test func `next to an older node, a token has that node's format and is never extended`() throws {
+    @Test func `a token whose signature covers no password is refused`() throws {
         let (node, token) = (try startNode(), "system:app:1:86400:Zq49c8UkKSHLwN5mrBvk1rHjb00bKN7CO832O02OzEE")
-        let bound = try node.logIn()
-        #expect(bound != token && bound.hasPrefix("system:app:1:86400:"))
-        records.hasOlderNode.withLock { $0 = true }
-        #expect(try node.logIn() == token)
-        records.wait(minutes: 23 * 60)
-        #expect(try node.accepts(token))
-        records.wait(minutes: 60)
+        #expect(try node.logIn().hasPrefix("system:app:1:86400:"))
         #expect(try !node.accepts(token))
     }
 

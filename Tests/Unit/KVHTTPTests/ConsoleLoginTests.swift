@@ -29,8 +29,6 @@ private final class Network: Sendable {
 
         init(_ node: UInt64, _ network: Network) { (self.node, self.network) = (node, network) }
 
-        func checkSupport(of level: UInt8, completion: @escaping @Sendable (Bool) -> Void) { completion(true) }
-
         func serve(_ service: String, with handler: @escaping Handler) {
             network.handlers.withLock { $0[node] = handler }
         }

@@ -58,14 +58,11 @@ final class LoginTokens: Sendable {
             let end = UInt64(parts[parts.count - 1])
         else { return nil }
         let user = Principal(parts.dropLast(2).joined(separator: ":"), credentialVersion: version)
-        func isSigned(with password: LoginPassword?) -> Bool {
+        func isSigned(with password: LoginPassword) -> Bool {
             let expected = Self.signed(parts.joined(separator: ":"), password, key)
             return isEqualInConstantTime(Array(expected.utf8), Array(token.utf8))
         }
-        guard let password = passwords(user.name).first(where: isSigned) else {
-            // Extending a token that names no password could keep it alive after its password.
-            return isSigned(with: nil) ? Login(user: user, lifetime: .init(endSeconds: end)) : nil
-        }
+        guard let password = passwords(user.name).first(where: isSigned) else { return nil }
         let id = Self.number(Digest.sha256(Array(token.utf8)))
         return Login(user: user, password: password, lifetime: .init(id: id, endSeconds: end))
     }
@@ -78,9 +75,8 @@ final class LoginTokens: Sendable {
         return Self.signed("\(user.name):\(user.credentialVersion):\(end)", password, key)
     }
 
-    private static func signed(_ claim: String, _ password: LoginPassword?, _ key: [UInt8]) -> String {
-        // No user's name starts with a zero byte, so the two kinds of token cannot be confused.
-        let prefix: [UInt8] = password.map { [0] + $0.secretBytes } ?? []
+    private static func signed(_ claim: String, _ password: LoginPassword, _ key: [UInt8]) -> String {
+        let prefix: [UInt8] = [0] + password.secretBytes
         return "\(claim):\(Base64.encodeURLSafe(Digest.hmac(prefix + claim.utf8, key: key)))"
     }
 
