@@ -210,7 +210,7 @@ let tree: [[Module]] = [
             "KVBackup",
             .library,
             [
-                "KVAdminModel", "KVBase", "KVCollections", "KVController", "KVEnvironment", "KVLog", "KVRaft",
+                "KVAdminModel", "KVBase", "KVController", "KVEnvironment", "KVLog", "KVRaft",
                 "KVReplication", "KVRequests", "KVService", "KVShard", "KVStorage",
             ]
         ),

@@ -15,7 +15,8 @@ import Testing
     private let shared: RESPShared
 
     init() {
-        let settings = RESPSettings(node: NodeID(1), softwareVersion: "0.1.0") { [service] in service.now }
+        var settings = RESPSettings(node: NodeID(1), softwareVersion: "0.1.0") { [service] in service.now }
+        settings.sendsSequences = false
         let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
         shared = RESPShared(service, nil, settings, MetricRegistry(), logger)
         service.run(programsWith: shared.makeScriptRunner(loop))
