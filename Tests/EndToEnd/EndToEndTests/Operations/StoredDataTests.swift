@@ -24,27 +24,22 @@ extension EndToEnd {
                         try FileManager.default.moveItem(atPath: stored.path, toPath: node.data)
                     }
                     try Self.start(cluster)
-                    if count == 4 {
-                        try cluster.add(4)
-                        // Let the replicas catch up first, or a lagging replica might need a snapshot after the
-                        // restart.
-                        try Self.waitForEqualReplicas(cluster)
-                        // Adding node 4 increased the snapshot counters, so restart the cluster to reset them.
-                        try cluster.script("stop")
-                        try Self.start(cluster)
-                    }
+                    if count == 4 { try cluster.add(4) }
                     try Self.waitForEqualReplicas(cluster)
                     try Self.endpoints(cluster.nodes).kvctl("placement", "on", "--dry-run").successfulText()
                     let old = try cluster.waitForRest()
                     #expect(!old.isEnabled && old.groups.allSatisfy { $0.nodes.count == count })
+                    // Node 4 has received snapshots.
+                    try Self.waitForFreshMetrics(cluster)
+                    let sentBefore = cluster.nodes.map { metric("kv_snapshot_sent_bytes_total", of: $0) }
 
                     try Self.endpoints(cluster.nodes).kvctl("placement", "on", "--replicas", "3", "--wait")
                         .successfulText()
                     #expect(try cluster.waitForRest().isEnabled)
                     try cluster.expectThreeReplicas(on: Array(1...count))
                     try Self.waitForFreshMetrics(cluster)
-                    for node in cluster.nodes {
-                        #expect(metric("kv_snapshot_sent_bytes_total", of: node) == 0, "\(cluster.log(node.id))")
+                    for (node, sent) in zip(cluster.nodes, sentBefore) {
+                        #expect(metric("kv_snapshot_sent_bytes_total", of: node) == sent, "\(cluster.log(node.id))")
                     }
                     cluster.killAll()
                     try Self.start(cluster)
