@@ -1,4 +1,4 @@
-"""Upgrade a cluster with a low feature level while one member is down, and roll it back. Part of scripts/upgrade-test."""
+"""Upgrade a cluster with a low feature level while one member is down, and roll it back."""
 
 import pathlib
 import time
@@ -65,6 +65,6 @@ def upgrade_with_a_member_down(folder: pathlib.Path, old: str, new: str) -> None
             run_with(cluster, node, old)
             strings.add_and_verify(node)
         wait_for_equal_replicas(cluster)
-        say(f"from level {LOW_LEVEL} with node {absent.id} down: the level rose to {FLOOR}, and the rollback lost nothing")
+        say(f"from level {LOW_LEVEL} with node {absent.id} down: rose to {FLOOR}, and the rollback lost nothing")
     finally:
         cluster.stop()
