@@ -2,7 +2,7 @@ import KVBase
 
 /// Delays the removal of nodes that may hold the only copy of a removed value, in a reply.
 ///
-/// A node must keep asking for the delay, so a failed node  delays nothing.
+/// A node must keep asking for the delay, so a failed node delays nothing.
 struct RemovalDelays {
     private static let intervalNanoseconds: UInt64 = 250_000_000
     /// How long one notice counts.
