@@ -79,7 +79,7 @@ public struct ClusterVerdict: Sendable, Equatable {
         self.notes = notes + [Self.unfinishedUpgrade(statuses)].compactMap(\.self)
     }
 
-    /// What remains to be done if the cluster's feature level is below that of a node's release.
+    /// The advice for an unfinished upgrade; nil unless a node's release supports a higher level than the cluster has.
     private static func unfinishedUpgrade(_ statuses: [NodeStatus]) -> String? {
         guard let level = statuses.compactMap(\.featureLevel).max(),
             let newest = statuses.compactMap(\.featureLevelMax).max(), level < newest
